@@ -41,7 +41,7 @@ from .options import (
     shape_of,
 )
 from .running import REDIS, fail, run, warn
-from .settings import _draw as draw
+from .settings import draw_pictures as draw
 
 DRAWN_S = 5.0  # a shorter load gets no picture
 

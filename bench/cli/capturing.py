@@ -29,7 +29,7 @@ from ..load.measuring import Steps
 from ..places import program
 from ..runs.load import master_among
 from . import targets
-from .running import _check_writable, fail, warn
+from .running import check_writable, fail, warn
 
 FILE = Path("capture.toml")
 _FILE_NAME = re.compile(r"/|\.(?:txt|log|out|gz|xz|bz2)\Z")
@@ -71,7 +71,7 @@ def capture(
     out = out / FILE if out.is_dir() else out
     if os.path.lexists(out):
         fail(f"{escape(str(out))} exists, and may have been edited: remove it, or choose another --out", 2)
-    _check_writable(out)
+    check_writable(out)
     try:
         with targets.refusing(), _hearing(source, seconds, config, password_file, tls_dir, ask) as heard:
             model = Model(heard.traffic, words, heard.real, heard.ask, heard.stored_keys)

@@ -18,7 +18,7 @@ from fastpaxos_live.text.units import parse_duration
 from ..load import sizes
 from ..load.redis_benchmark import Shape
 from ..report import results
-from .running import _check_writable, fail
+from .running import check_writable, fail
 
 DELAY_MAX_MS = 100  # the default lease is too short for much more
 
@@ -71,7 +71,7 @@ def with_data_dir(command: Callable[..., None]) -> Callable[..., None]:
     @wraps(command)
     def run(data_dir: Path | None, **given: Any) -> None:
         if data_dir:
-            _check_writable(data_dir := data_dir.expanduser(), "--data-dir")
+            check_writable(data_dir := data_dir.expanduser(), "--data-dir")
         with results.data_in(data_dir):
             command(**given)
 

@@ -45,14 +45,14 @@ def tables(
     """Make the Markdown tables and the pictures of the documentation from the newest results."""
 
     def check(made: dict[str, str]) -> None:
-        if objections := list(markdown._objections(into or (), out, made, allow_busy, allow_partial)):
+        if objections := list(markdown.objections_to(into or (), out, made, allow_busy, allow_partial)):
             fail("\n  ".join(["no page or picture was changed:", *objections]), 1)
 
     try:
         made = markdown.make(files or [OUT], out, check=check)
         for page in into or ():
             stale = markdown.put(page, made)
-            if len(stale) == len(markdown.PLACE.findall(markdown._text_of(page))):
+            if len(stale) == len(markdown.PLACE.findall(markdown.text_of(page))):
                 print(f"{page}: unchanged, for lack of a result: {', '.join(stale)}")
             else:
                 print(f"{page}: updated" + (f", except for lack of a result: {', '.join(stale)}" if stale else ""))
@@ -77,11 +77,11 @@ def docs(
         lines = docs_run.chosen(only or ())
     except ValueError as error:
         fail(str(error), 2)
-    marked = [page for page in (root / "README.md", *sorted(root.glob("docs/**/*.md"))) if markdown._has_places(page)]
+    marked = [page for page in (root / "README.md", *sorted(root.glob("docs/**/*.md"))) if markdown.has_places(page)]
     pictures = root / markdown.PICTURES if (root / markdown.PICTURES).is_dir() else root / "docs"
     if not marked:
         fail(f"{root} has no page with a place for a table", 2)
-    if not allow_busy and (busy := busy_machine.remark(machine._busy_share())):  # rather than after all measurements
+    if not allow_busy and (busy := busy_machine.remark(machine.lasting_busy_share())):  # rather than after all measurements
         fail(f"{busy}, so nothing was measured or changed (--allow-busy goes on, and marks the tables)", 1)
     places = [out / "-".join(word.lstrip("-") for word in line if "," not in word) for line in lines]
 

@@ -24,7 +24,7 @@ from fastpaxos_live.text import InputError
 
 from ..load.build import BuildError
 from ..load.errors import LoadError
-from ..load.redis_benchmark import _SetupError
+from ..load.redis_benchmark import SetupError
 from ..places import CHECKOUT
 from ..report import machine
 from ..report.results import kept, save
@@ -54,8 +54,8 @@ def run(
     for tool in tools:
         if shutil.which(tool) is None:
             fail(f"{tool} is not installed (Debian: apt install redis)", 1)
-    _check_writable(out)
-    logs = Cell._log_output = io.StringIO()
+    check_writable(out)
+    logs = Cell.log_output = io.StringIO()
     try:
         builds.require_optimised()
         try:
@@ -73,12 +73,12 @@ def run(
     except ERRORS as error:
         fail("; ".join([str(error), *_circumstances(error, logs.getvalue(), out)]), 1)
     finally:
-        Cell._log_output = None
+        Cell.log_output = None
     _print(result, show, as_json, width)
     return result
 
 
-def _check_writable(out: Path, option: str = "--out") -> None:
+def check_writable(out: Path, option: str = "--out") -> None:
     """Fail before the measurement if its result could not be saved. This creates no directory."""
     try:
         tempfile.TemporaryFile(dir=next(path for path in (out, *out.parents) if path.exists())).close()
@@ -112,14 +112,14 @@ def _print(result: dict[str, Any], show: Callable[[dict[str, Any], Console], Non
         print(json.dumps(result))
     else:
         show(result, Console(width=None if sys.stdout.isatty() else width))
-        if busy := machine._busy_remark(result):
+        if busy := machine.busy_remark(result):
             print(f"{busy}, so rates and times are unsteady")
 
 
 def _circumstances(error: Exception, logs: str, out: Path) -> Iterator[str]:
     if not logs:  # no cell was running
         return
-    if isinstance(error, _DELAYS) and not isinstance(error, _SetupError) and (busy := busy_machine.remark(busy_machine.share())):
+    if isinstance(error, _DELAYS) and not isinstance(error, SetupError) and (busy := busy_machine.remark(busy_machine.share())):
         yield busy
     with suppress(OSError):
         out.mkdir(parents=True, exist_ok=True)

@@ -149,7 +149,7 @@ def sweep_(
     offers = None if program else sweep.Offers((), p99) if asked and asked.rate else _offers(rates, p99)
     options = _words(command, overlap, workload=workload or None, reads=reads, **given)
     measure = partial(_sweep, visit, grid, count, seconds, delay, limit_s, offers, workload, options)
-    _draw(run(measure, partial(sweep.show, explains=explain), as_json, out, (), sync_ms=sync), out)
+    draw_pictures(run(measure, partial(sweep.show, explains=explain), as_json, out, (), sync_ms=sync), out)
 
 
 def _checked(visit: Visit | None, has_own_options: bool) -> Visit | None:
@@ -228,7 +228,7 @@ def _check_program(line: str, has_other_load: bool, core: Core | None) -> None:
         fail(f"--run: there is no program {quoted(words[0] if words else '')}; for a pipe or the like, use sh -c", 2)
 
 
-def _draw(result: dict[str, Any], out: Path) -> None:
+def draw_pictures(result: dict[str, Any], out: Path) -> None:
     """Write the pictures of a result, and name those that sum it up."""
     sys.stdout.flush()
     print("drawing the pictures", file=sys.stderr)
@@ -286,7 +286,7 @@ def table1_(
         file_bytes=table1.QUICK_FILE_BYTES if quick else table1.FILE_BYTES,
         delay_ms=delay,
     )
-    _draw(run(lambda console: table1.run(settings, console), table1.show, as_json, out, (), sync_ms=sync), out)
+    draw_pictures(run(lambda console: table1.run(settings, console), table1.show, as_json, out, (), sync_ms=sync), out)
 
 
 def quick(as_json: AsJson = False, out: Out = OUT, rounds: Rounds = None, seconds: Seconds = None) -> None:

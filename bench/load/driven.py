@@ -110,7 +110,7 @@ class Cores:
         step = reign.step_to(state.State(state.Map("cost", "", 1, ranges, others)))
         master = self._replicas[self.master]
         prefix = "" if hasattr(master, "cluster_state") else "_"
-        master._propose_steps(reign.steps_encode(getattr(master, f"{prefix}cluster_state")(), [step]))
+        master.propose_steps(reign.steps_encode(getattr(master, f"{prefix}cluster_state")(), [step]))
         for _ in range(SETTLE_STEPS):
             self._step(START_STEP_US)
         if any(getattr(replica, f"{prefix}cluster_map")() != step.value for replica in self._replicas.values()):

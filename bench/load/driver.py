@@ -28,7 +28,7 @@ from . import generator, real, ycsb
 from .errors import LoadError
 from .generator import BUFFERS_MAX, CONNECT_S, Kind, Measured
 from .reconnection import Reconnection
-from .redis_benchmark import _SetupError
+from .redis_benchmark import SetupError
 from .workload import DIGITS, FIELDS, KEY, KEY_BYTES, RANGED, Request, Words, Workload, encode, first_key, rendered
 
 FILL_S = 60.0  # for the replies to one pipeline
@@ -166,7 +166,7 @@ class Driver:
         shares = np.array([share for _, _, share in parts])
         clients = workload.shape.clients
         if clients < len(parts):
-            raise _SetupError(f"the keys are in {len(parts)} cells, so the load needs at least that many clients")
+            raise SetupError(f"the keys are in {len(parts)} cells, so the load needs at least that many clients")
         # A connection that is lost stays open until it is replaced.
         raise_file_limit(2 * clients, len(os.listdir("/proc/self/fd")), warns=False)
         counts = 1 + np.diff(np.rint(np.cumsum([0, *shares / shares.sum()]) * (clients - len(parts)))).astype(int)
@@ -243,7 +243,7 @@ class Driver:
 
 def connect(address: Address, login: Login) -> socket.socket:
     """Return a socket that has logged in, and does not block. Raises LoadError."""
-    sock = generator._connect(address.host, address.port)
+    sock = generator.connect_to(address.host, address.port)
     if login.trust is not None:
         with setting_up(sock, address):
             sock = login.trust.context.wrap_socket(sock, server_hostname=address.host)
@@ -272,13 +272,13 @@ def log_in(sock: socket.socket, address: Address | Path, login: Login) -> None:
         with sock.makefile("rb") as replies:
             if (reply := replies.readline(1000)) != b"+OK\r\n":
                 reply = reply.partition(b", with args beginning")[0]  # a Redis without AUTH quotes the password
-                raise _SetupError(f"{address}: {escape(reply.strip(b'-').strip()) or 'it has hung up'}")
+                raise SetupError(f"{address}: {escape(reply.strip(b'-').strip()) or 'it has hung up'}")
 
 
 def failure(address: Address | Path, error: Exception) -> LoadError:
     """Return the error for a server that can't be reached, or that refuses the user."""
     if refusal := refusal_of(error):
-        return _SetupError(f"{address}: {refusal}; --config with the cell's file also provides the login")
+        return SetupError(f"{address}: {refusal}; --config with the cell's file also provides the login")
     reason = next(filter(None, (getattr(each, "strerror", "") for each in (error, error.__context__))), error)
     return LoadError(f"{address}: {escape(str(reason))}")
 
@@ -288,9 +288,9 @@ def check(workload: Workload) -> None:
     shape = workload.shape
     if (asked := shape.clients * shape.depth * workload.longest_bytes()) > BUFFERS_MAX:
         size = max(map(workload.size_of, workload.requests))
-        raise _SetupError(f"{shape} with values of {size} bytes needs {asked >> 20} MiB of buffers")
+        raise SetupError(f"{shape} with values of {size} bytes needs {asked >> 20} MiB of buffers")
     if (asked := workload.written_bytes()) > BUFFERS_MAX:
-        raise _SetupError(f"the commands of the workload have {asked >> 20:,} MiB; at most {BUFFERS_MAX >> 20:,} fit")
+        raise SetupError(f"the commands of the workload have {asked >> 20:,} MiB; at most {BUFFERS_MAX >> 20:,} fit")
 
 
 def overlap_of(workload: Workload, slow_ms: float = 0.0) -> int:
@@ -340,7 +340,7 @@ def _execute(connection: Any, what: str, text: bytes, count: int) -> None:
             connection.read_response()
     except redis.ResponseError as error:
         code = f"{error.status_code} " if getattr(error, "status_code", None) else ""
-        raise _SetupError(f"{what} of the workload has failed: {code}{escape(str(error))}") from None
+        raise SetupError(f"{what} of the workload has failed: {code}{escape(str(error))}") from None
 
 
 def _together(jobs: Sequence[Callable[[], Measured]], stop: bytearray) -> list[Measured]:
@@ -359,7 +359,7 @@ def _tls_options(sockets: Sequence[socket.socket]) -> dict[str, Any]:
     if not sessions:
         return {}
     if not all(sessions):
-        raise _SetupError("the generator can't use the OpenSSL of this Python, so it has no TLS: try another Python")
+        raise SetupError("the generator can't use the OpenSSL of this Python, so it has no TLS: try another Python")
     addresses = dict(zip(native.FUNCTIONS, native.functions(), strict=True))
     return {"sessions": sessions, "openssl": tuple(addresses[name] for name in _OPENSSL)}
 
@@ -368,7 +368,7 @@ def _tls_options(sockets: Sequence[socket.socket]) -> dict[str, Any]:
 def _own_table(server: Server, key: str, keys: int, zipf: float, is_scrambled: bool) -> tuple[bytes, float]:
     # Returns `Kind.table` for a request with that first key, and the share of such requests that the server gets.
     if keys > CLUSTER_KEYS_MAX:
-        raise _SetupError(f"a load on a cluster has at most {CLUSTER_KEYS_MAX:,} keys")
+        raise SetupError(f"a load on a cluster has at most {CLUSTER_KEYS_MAX:,} keys")
     drawn = np.frombuffer(table, np.uint32) if (table := _table(keys, zipf, is_scrambled)) else np.arange(keys)
     own = _owned(server, key, drawn) if key else drawn
     return own.astype(np.uint32).tobytes(), len(own) / len(drawn)
@@ -387,7 +387,7 @@ def _owned(server: Server, key: str, numbers: np.ndarray[Any, Any]) -> np.ndarra
         return key_slot(os.fsencode(text))
 
     if any(slot(0, other) != slot(0) for other in (1, 2)):
-        raise _SetupError(f"in a cluster, only {KEY} may decide the slot of a request's first key, not {escape(key)}")
+        raise SetupError(f"in a cluster, only {KEY} may decide the slot of a request's first key, not {escape(key)}")
     slots = np.full(len(numbers), slot(0))
     for place in range(len(str(int(numbers.max())))):
         parts = np.array([slot(digit * 10**place) ^ slot(0) for digit in range(10)])

@@ -49,7 +49,7 @@ SKEWED_TIMES_MAX = 32  # for many keys the table is up to so many times as long,
 WINDOW_S = 0.5  # the load ends at most so long after its context
 
 
-class _Unanswered(LoadError):
+class Unanswered(LoadError):
     """A measurement got no reply at all."""
 
     def __init__(self, text: str, measured: "Measured | None" = None) -> None:
@@ -292,7 +292,7 @@ def skewed(keys: int, zipf: float) -> bytes:
 
 
 @cache
-def _own_keys(keys: int, cells: int) -> Sequence[int]:
+def own_keys(keys: int, cells: int) -> Sequence[int]:
     """Return the numbers of that many keys, all in the slots of the first of so many cells."""
     if cells == 1:
         return range(keys)
@@ -303,7 +303,7 @@ def _own_keys(keys: int, cells: int) -> Sequence[int]:
 @cache
 def _own_table(keys: int, cells: int) -> bytes:
     """Return them as an array of 32-bit keys; nothing for one cell, whose keys need no table."""
-    return np.array(_own_keys(keys, cells), np.uint32).tobytes() if cells > 1 else b""
+    return np.array(own_keys(keys, cells), np.uint32).tobytes() if cells > 1 else b""
 
 
 def drive(
@@ -357,7 +357,7 @@ def with_answers(measured: Measured) -> Measured:
     """Return the measurements. Raises LoadError if no request got a good reply."""
     if measured.answered == 0:
         text = f"no request was answered: {measured.first_error or 'connections were lost or silent'}"
-        raise LoadError(text) if measured.errors or measured.lost else _Unanswered(text, measured)
+        raise LoadError(text) if measured.errors or measured.lost else Unanswered(text, measured)
     return measured
 
 
@@ -365,10 +365,10 @@ def with_answers(measured: Measured) -> Measured:
 def connected(port: int, count: int, host: str = HOST) -> Iterator[list[socket.socket]]:
     """Connect that many clients. Raises LoadError."""
     with ExitStack() as stack:
-        yield [stack.enter_context(_connect(host, port)) for _ in range(count)]
+        yield [stack.enter_context(connect_to(host, port)) for _ in range(count)]
 
 
-def _connect(host: str, port: int) -> socket.socket:
+def connect_to(host: str, port: int) -> socket.socket:
     try:
         connected = socket.create_connection((host, port), CONNECT_S)
     except OSError as error:

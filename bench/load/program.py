@@ -15,7 +15,7 @@ from fastpaxos_live.server.admin.profile import bounds
 from fastpaxos_live.text import Address, escape
 
 from .generator import Measured
-from .redis_benchmark import _SetupError
+from .redis_benchmark import SetupError
 
 STOP_S = 5.0
 OUTPUT_BYTES = 400  # of its end, in an error
@@ -55,7 +55,7 @@ class Program:
                 process_group=0,  # so that its children can be ended with it
             )
         except OSError as error:
-            raise _SetupError(f"--run: {escape(words[0])}: {error.strerror}") from None
+            raise SetupError(f"--run: {escape(words[0])}: {error.strerror}") from None
         self._guard = subprocess.Popen(
             ["/bin/sh", "-c", _GUARD, str(self._process.pid)],
             stdin=subprocess.PIPE,
@@ -70,7 +70,7 @@ class Program:
         """Return whether the program still runs. Raises LoadError if it has failed."""
         code = self._process.poll() if self._process else 0
         if code:
-            raise _SetupError(f"--run: the program has failed with exit code {code}{self.last_words()}")
+            raise SetupError(f"--run: the program has failed with exit code {code}{self.last_words()}")
         return code is None
 
     def last_words(self) -> str:

@@ -27,7 +27,7 @@ class Shape:
         return f"{self.clients}x{self.depth}"
 
 
-class _SetupError(LoadError):
+class SetupError(LoadError):
     """A measurement can't be made as asked, however quiet the machine is."""
 
 

@@ -11,7 +11,7 @@ from fastpaxos_live.testing import HOST, Connection, request
 
 from . import redis_benchmark
 from .errors import LoadError, through_failovers
-from .generator import _own_keys
+from .generator import own_keys
 from .measuring import steady
 from .redis_benchmark import LIMIT_S, TIMEOUT_FACTOR, Shape
 
@@ -86,7 +86,7 @@ def fill(port: int, keys: int, value_bytes: int, prefix: str = "key:", cells: in
     digits = b"#" * KEY_DIGITS
     one = request(b"SET", prefix.encode() + digits, b"x" * value_bytes).replace(digits, b"%012d")
     each = max(1, min(FILL_REQUESTS, FILL_BYTES // len(one)))
-    batches = (_own_keys(keys, cells)[first : first + each] for first in range(0, keys, each))
+    batches = (own_keys(keys, cells)[first : first + each] for first in range(0, keys, each))
     # Formatted at once: a loop over the keys would be slower than the cell.
     send_all(port, ((one * len(batch) % tuple(batch), len(batch)) for batch in batches))
 

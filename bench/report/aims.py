@@ -8,7 +8,7 @@ from .choice import load_text
 from .intervals import has_samples
 from .latencies import p99_text
 from .likeness import is_unlike
-from .machine import _busy_remark
+from .machine import busy_remark
 from .results import Row
 
 SHORTFALL = 0.9  # a share of the offered rate below which a miss is also one of the rate
@@ -92,7 +92,7 @@ def _contention(result: dict[str, Any], window: Row) -> str:
     share = window.get("crowded_ms", 0) / max(1, window.get("watched_ms", inf))
     if share >= CROWDED_SHARE:
         return f"the machine had no free processor for {share:.0%} of the time"
-    return _busy_remark(result) if "machine" in result else ""
+    return busy_remark(result) if "machine" in result else ""
 
 
 def about_tail(result: dict[str, Any]) -> Iterator[str]:

@@ -154,7 +154,7 @@ def _all(series: Iterable[Sequence[Number]]) -> list[Number]:
     return [value for values in series for value in values]
 
 
-class _TooManySeriesError(ValueError):
+class TooManySeriesError(ValueError):
     """A figure has more series than there are marks."""
 
 
@@ -181,13 +181,13 @@ _MARKS = [_Mark((marker + lap) % SERIES_MAX, marker) for lap in range(SERIES_MAX
 
 
 def _marks(figure: Dots | Lines) -> list[_Mark]:
-    """Return another mark for each series: the one that it asks for, if that is free. Raises _TooManySeriesError."""
+    """Return another mark for each series: the one that it asks for, if that is free. Raises TooManySeriesError."""
     if isinstance(figure, Dots):
         wishes = [_MARKS[LOOKS[name]] if name in LOOKS else None for name in figure.values]
     else:
         wishes = [_Mark(*series.look) if series.look else None for series in figure.series if not series.muted]
     if len(wishes) > len(_MARKS):
-        raise _TooManySeriesError(f"{figure.name}: {len(wishes)} series, and a figure can tell {len(_MARKS)} apart")
+        raise TooManySeriesError(f"{figure.name}: {len(wishes)} series, and a figure can tell {len(_MARKS)} apart")
     free = (mark for mark in _MARKS if mark not in wishes)
     marks: list[_Mark] = []
     for wish in wishes:

@@ -7,7 +7,7 @@ from textwrap import fill
 from typing import Any
 
 from . import headlines, paper
-from .intervals import _deviation_text
+from .intervals import deviation_text
 from .kinds import Result, peer_title, rounded_text
 from .latencies import latency_text, shown
 from .results import Row
@@ -63,8 +63,8 @@ def rates(peers: Result) -> Table:
 
 def summary(table1: Result, peers: Result) -> str:
     """Return two sentences: the mean and the worst load beside a lone server, and the paper's loads."""
-    *_, lone = headlines._of_peers(peers)
-    python, published = headlines._of_paper(table1)
+    *_, lone = headlines.of_peers(peers)
+    python, published = headlines.of_paper(table1)
     cell = peer_title(peers, "compiled")
     return fill(
         f"Over {len(lone.ratios)} loads, a {cell} has {lone.mean.value:.2f} times the rate of "
@@ -96,7 +96,7 @@ def _paper_row(ours: Row, python: Row) -> list[str]:
         *paper.label(ours["workers"], ours["value_bytes"]).split(" x "),
         high if low is None else f"{low:g}-{high}",
         f"{ours['paper_figure_3db']:g}",
-        *(f"{rounded_text(of['figure'])} {_deviation_text(of['rps_of_rounds'])}".rstrip() for of in (ours, python)),
+        *(f"{rounded_text(of['figure'])} {deviation_text(of['rps_of_rounds'])}".rstrip() for of in (ours, python)),
         f"{rounded_text(ours['to_paper'])}x",
         *("/".join(latency_text(of, key, ".2f") for key in ("p50_ms", "p99_ms")) for of in (ours, python)),
     ]

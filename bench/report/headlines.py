@@ -48,8 +48,8 @@ class Comparison(NamedTuple):
 
 def comparisons(table1: Result, peers: Result, saturation: Result, cloud: Result | None = None) -> list[Comparison]:
     """Return the rows for the results of these three commands. `cloud` is one of `peers` on emulated hardware."""
-    emulated = _of_peers(cloud, "emulated cloud: ") if cloud else ()
-    return [*_of_peers(peers), *emulated, _of_threads(saturation), *_of_paper(table1)]
+    emulated = of_peers(cloud, "emulated cloud: ") if cloud else ()
+    return [*of_peers(peers), *emulated, _of_threads(saturation), *of_paper(table1)]
 
 
 def lines(table1: Result, peers: Result, saturation: Result) -> list[Line]:
@@ -61,7 +61,7 @@ def _ratio(load: str, value: float, of_rounds: Sequence[float]) -> Ratio:
     return Ratio(load, value, min(of_rounds), max(of_rounds))
 
 
-def _of_paper(run: Result) -> Iterator[Comparison]:
+def of_paper(run: Result) -> Iterator[Comparison]:
     rows = [row for row in run["rows"] if row["replicas"] == 5]
     to_python, to_paper = [], []
     for ours, python in zip(rows[::2], rows[1::2], strict=True):
@@ -73,7 +73,7 @@ def _of_paper(run: Result) -> Iterator[Comparison]:
     yield Comparison("the paper's published figures, five replicas", to_paper)
 
 
-def _of_peers(run: Result, prefix: str = "") -> Iterator[Comparison]:
+def of_peers(run: Result, prefix: str = "") -> Iterator[Comparison]:
     versions = run["settings"]["versions"]
     for names, how in PEERS.items():
         ratios, titles = [], {}

@@ -125,7 +125,7 @@ def spread_text(value: float, high: float | None) -> str:
     return f"\N{PLUS-MINUS SIGN}{factor - 1:.0%}" if factor < 1.5 else f"({_short(value / factor)} to {_short(high)})"
 
 
-def _deviation_text(rounds: Sequence[float]) -> str:
+def deviation_text(rounds: Sequence[float]) -> str:
     """Return the standard deviation in percent of the mean. Unlike an interval, it means something after few rounds."""
     return f"\N{PLUS-MINUS SIGN}{np.std(rounds, ddof=1) / np.mean(rounds):.0%}" if len(rounds) > 1 else ""
 

@@ -17,7 +17,7 @@ from . import latencies, likeness, paper, seconds
 from .aims import about_aim, about_rates, about_tail
 from .choice import all_rows, more_text
 from .figures import SERIES_MAX, Axis, Dots, Figure, Lines, Number, Series, short
-from .machine import _busy_remark, emulation
+from .machine import busy_remark, emulation
 from .results import Row
 from .tables import GAP, Result, Table, parts_of
 
@@ -122,7 +122,7 @@ def _cell(result: Result) -> str:
     return f"cell of {figure_text(inner(result, 'settings', 'replicas') or 3)}"
 
 
-def _system(result: Result, key: str) -> str:
+def system(result: Result, key: str) -> str:
     """Return the name of a system in the manual's words. A result's keys name a cell after its core."""
     if key == "compiled alone":
         return "cell of 1"
@@ -146,7 +146,7 @@ def peer_versus(run: Result) -> dict[str, str]:
 def _contest_points(result: Result) -> dict[str, Number]:
     rows = result["rows"]
     return {
-        f"{load_text(row)}: {_system(result, name)}": number(inner(row, "results", name, "rps"))
+        f"{load_text(row)}: {system(result, name)}": number(inner(row, "results", name, "rps"))
         for row in rows
         for name in names_in([row], "results")
     }
@@ -159,7 +159,7 @@ def _contest_figures(kind: str) -> Callable[[Sequence[Result]], list[list[Figure
 
         def dots(key: str, title: str, axis: Axis) -> Figure:
             found = {
-                _system(runs[-1], name): [drawn(inner(row, "results", name), key) for row in rows]
+                system(runs[-1], name): [drawn(inner(row, "results", name), key) for row in rows]
                 for name in names_in(rows, "results")
             }
             return Dots(f"{kind}-{key}", title, labels, found, axis)
@@ -405,7 +405,7 @@ def _failover_points(result: Result) -> dict[str, Number]:
     return {name + _fault(result): gap for name, gap in _usual_gaps(result).items()}
 
 
-def _failover_lines(run: Result) -> dict[str, Row]:
+def failover_lines(run: Result) -> dict[str, Row]:
     """Return the figures of each kind of client in a run with `--beside`; those that the run lacks are left out."""
     survivors = inner(run, "summary", "survivors")
     ours = dict(survivors) if isinstance(survivors, dict) else {}
@@ -431,7 +431,7 @@ def _failover_figures(runs: Sequence[Result]) -> list[list[Figure]]:
     title = "Distribution: faults whose gap in writes was at most so long"
     figures: list[Figure] = [Lines("failover-gaps", title, series, Axis("gap in ms"), Axis("faults, %"), stepped=True)]
     if beside := _newest_beside(runs):
-        lines = _failover_lines(beside)
+        lines = failover_lines(beside)
         gaps_of: dict[str, Sequence[Number]] = {
             name: [number(inner(of, key)) for of in lines.values()]
             for name, key in (("median", "median_ms"), ("longest", "max_ms"))
@@ -602,7 +602,7 @@ def plain_tables(result: Result, title: str = "Rows", folded: bool = False) -> l
             row["stage"] = stage_label(stage)
         for key in "results", "ratios":
             if isinstance(of := row.get(key), dict):
-                row[key] = {_system(result, name): figures for name, figures in of.items()}
+                row[key] = {system(result, name): figures for name, figures in of.items()}
     keys = list(dict.fromkeys(key for row in rows for key in row if key not in _FOR_PROGRAMS))
     cells = [[any_text(row.get(key)) for key in keys] for row in rows]
     return [Table(title, [key.replace("_", " ") for key in keys], cells, folded)]
@@ -647,7 +647,7 @@ def run_name(result: Result) -> str:
     date = str(result.get("date") or "undated")[:16].replace("T", " ")
     commit = str(result.get("commit") or "")
     name = f"{date} {commit[:8]}{'+' if commit.endswith('-changed') else ''}".strip()
-    return f"{name} (busy)" if _busy_remark(result) else name
+    return f"{name} (busy)" if busy_remark(result) else name
 
 
 KINDS = {

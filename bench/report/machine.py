@@ -28,7 +28,7 @@ _BESIDE_REDIS = ("quick", "scripts", "tls", "recovery", "latency", "load-compare
 
 def describe(directory: Path) -> dict[str, Any]:
     """Describe the machine, and the disk that holds `directory`."""
-    busy_share = _busy_share()
+    busy_share = lasting_busy_share()
     p50, p99 = hardware.sync_latency_us() if hardware.sync_ms() else sync_latency_us(directory)
     return {
         "system": f"{platform.system()} {platform.release()} {platform.machine()}",
@@ -68,7 +68,7 @@ def build(result: dict[str, Any]) -> str:
     return f", compiled {kind}" if kind and not (isinstance(settings, dict) and settings.get("builds")) else ""
 
 
-def _busy_share() -> float:
+def lasting_busy_share() -> float:
     # Call it while no process of the benchmark runs. What an earlier one left to the kernel passes: so look twice.
     if not busy_machine.remark(share := busy_machine.share()):
         return share
@@ -76,13 +76,13 @@ def _busy_share() -> float:
     return busy_machine.share()
 
 
-def _busy_remark(result: dict[str, Any]) -> str:
+def busy_remark(result: dict[str, Any]) -> str:
     # Returns "" for a quiet machine, and for a result of a release that did not look.
     share = result["machine"].get("busy_share")
     return busy_machine.remark(share) if isinstance(share, int | float) else ""
 
 
-def _rivals(result: dict[str, Any]) -> dict[str, str]:
+def rival_versions(result: dict[str, Any]) -> dict[str, str]:
     """Return the versions of the other products that a run measured, by product; not those merely installed."""
     kind, settings = result["kind"], result["settings"] if isinstance(result["settings"], dict) else {}
     if kind == "peers" and isinstance(versions := settings.get("versions"), dict):
@@ -96,9 +96,9 @@ def _rivals(result: dict[str, Any]) -> dict[str, str]:
     return {"redis": str(redis).partition(" sha=")[0]} if redis else {}
 
 
-def _beside(result: dict[str, Any]) -> str:
+def beside(result: dict[str, Any]) -> str:
     # Returns the end of a line about the run.
-    return f"; beside {', '.join(rivals.values())}" if (rivals := _rivals(result)) else ""
+    return f"; beside {', '.join(rivals.values())}" if (rivals := rival_versions(result)) else ""
 
 
 def _cython() -> str:
@@ -184,7 +184,7 @@ def lines(result: dict[str, Any]) -> list[str]:
         f"{facts['processors']} x {facts['processor']}, {facts['memory_bytes'] / 2**30:.0f} GiB, {facts['system']}",
         f"{disk}, fdatasync of a small append: {facts['fdatasync_us_p50']} us (p99 {facts['fdatasync_us_p99']} us)"
         + place(result),
-        f"Python {facts['python']}{cython}, uvloop {facts['uvloop']}{_beside(result)}",
+        f"Python {facts['python']}{cython}, uvloop {facts['uvloop']}{beside(result)}",
         f"fastpaxos_live {facts['fastpaxos_live']}{build(result)}{commit}",
     ]
 

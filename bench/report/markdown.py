@@ -12,8 +12,8 @@ from textwrap import fill
 
 from . import front, headlines, overviews
 from .figures import Axis, Bars, Dots, to_png
-from .kinds import Result, _failover_lines, advice_table, peer_title, peer_versus, rounded_text
-from .machine import _busy_remark, build, emulation
+from .kinds import Result, advice_table, failover_lines, peer_title, peer_versus, rounded_text
+from .machine import build, busy_remark, emulation
 from .report import ReportError, need, read
 from .tables import PROSE_COLUMNS, Table, parts_of
 from .timeline import ABOUT, FILE, draw
@@ -93,7 +93,7 @@ def _all_tables(runs: Sequence[Result]) -> dict[str, str]:
 
 def put(page: Path, tables: dict[str, str]) -> list[str]:
     """Replace the marked tables of a page, and return the names of those that stay as they are. Raises ReportError."""
-    text = _text_of(page)
+    text = text_of(page)
     new = PLACE.sub(lambda at: f"{at[1]}{tables[at[2]]}\n{at[3]}" if at[2] in tables else at[0], text)
     try:
         page.write_bytes(new.encode())
@@ -102,7 +102,7 @@ def put(page: Path, tables: dict[str, str]) -> list[str]:
     return [found[2] for found in PLACE.finditer(text) if found[2] not in tables]
 
 
-def _text_of(page: Path) -> str:
+def text_of(page: Path) -> str:
     try:
         text = page.read_bytes().decode()
     except (OSError, UnicodeError) as error:
@@ -112,16 +112,16 @@ def _text_of(page: Path) -> str:
     return text
 
 
-def _objections(
+def objections_to(
     pages: Sequence[Path], out: Path, tables: dict[str, str], allow_busy: bool, allow_partial: bool
 ) -> Iterator[str]:
     """Yield why these tables should not go into the pages, nor their pictures into `out`. Raises ReportError."""
     pictured = {name: table for name, table in tables.items() if name in _PICTURED}
     named = {page.resolve() for page in pages}
-    neighbours = [page for page in sorted(out.glob("*.md")) if page.resolve() not in named and _has_places(page)]
+    neighbours = [page for page in sorted(out.glob("*.md")) if page.resolve() not in named and has_places(page)]
     for page in (*pages, *neighbours):
         new = tables if page in pages else pictured
-        for place in PLACE.finditer(_text_of(page)):
+        for place in PLACE.finditer(text_of(page)):
             if (name := place[2]) not in new:
                 continue
             if not allow_busy and (busy := _BUSY.search(new[name])):
@@ -156,13 +156,13 @@ def _name(text: str) -> str:
     return " ".join(re.sub(r"\d+(\.\d+)+|(?<=st of )\d+: .*", "", text).split())
 
 
-def _has_places(page: Path) -> bool:
+def has_places(page: Path) -> bool:
     return page.is_file() and PLACE.search(page.read_text(errors="replace")) is not None
 
 
 def _marked(runs: Iterable[Result], tables: dict[str, str]) -> dict[str, str]:
     """Return the tables of these runs, with a remark below each if the machine was busy in any."""
-    busy = next(filter(None, map(_busy_remark, runs)), "")
+    busy = next(filter(None, map(busy_remark, runs)), "")
     return {name: f"{table}\n\n*While this was measured, {busy}.*" if busy else table for name, table in tables.items()}
 
 
@@ -314,7 +314,7 @@ def _count(value: float | None) -> str:
 
 
 def _failover_picture(run: Result) -> Dots:
-    lines, (*_, (rival, theirs)) = _failover_lines(run), run["beside"].items()
+    lines, (*_, (rival, theirs)) = failover_lines(run), run["beside"].items()
     labels = [f"{name}: {of['errors']} errors, {len(of['lost'])} lost" for name, of in lines.items()]
     title = f"The master is killed {run['settings']['times']} times under writes. {rival}: {theirs['settings']}."
     values = {name: [of[f"{name}_ms"] for of in lines.values()] for name in ("median", "max")}

@@ -9,7 +9,7 @@ from .kinds import Result, sweep_curves, sweep_panels, table1_dots
 
 def draw(result: Result, directory: Path) -> list[Path]:
     """Write KIND.png, and for a sweep of a second core sweep-CORE.png; return the paths. Raises OSError."""
-    remarks = "".join(f" ({text})" for text in (machine.emulation(result), machine._busy_remark(result)) if text)
+    remarks = "".join(f" ({text})" for text in (machine.emulation(result), machine.busy_remark(result)) if text)
     rows = result["rows"]
     if result["kind"] == "load":
         title = f"The load {result['settings'].get('workload', '')}".strip() + remarks

@@ -11,7 +11,7 @@ from typing import Any
 from urllib.parse import quote
 
 from . import results
-from .figures import SERIES_MAX, Axis, Figure, Lines, Number, Series, _TooManySeriesError, to_html, to_png
+from .figures import SERIES_MAX, Axis, Figure, Lines, Number, Series, TooManySeriesError, to_html, to_png
 from .kinds import (
     KINDS,
     Kind,
@@ -24,7 +24,7 @@ from .kinds import (
     kind_of,
     run_name,
 )
-from .machine import _beside, _busy_remark, _rivals, build, emulation, place
+from .machine import beside, build, busy_remark, emulation, place, rival_versions
 from .tables import parts_of
 
 TITLE = "fastpaxos_live: benchmarks"
@@ -108,7 +108,7 @@ def make(paths: Sequence[Path], out: Path) -> list[Path]:
         pngs = [to_png(figure, out / FIGURES) for kind in runs for figure in _figures(kind, runs[kind])]
     except OSError as error:
         raise ReportError(f"{error.filename or out}: {error.strerror}") from None
-    except _TooManySeriesError as error:
+    except TooManySeriesError as error:
         raise ReportError(str(error)) from None
     return [page, *pngs]
 
@@ -121,7 +121,7 @@ def pictures(result: Result, out: Path) -> list[Path]:
         return [to_png(figure, out / FIGURES) for figure in _figures(result["kind"], [result])]
     except OSError as error:
         raise ReportError(f"{error.filename or out}: {error.strerror}") from None
-    except _TooManySeriesError as error:
+    except TooManySeriesError as error:
         raise ReportError(str(error)) from None
 
 
@@ -211,7 +211,7 @@ def _change(kind: Kind, first: Number, value: Number) -> tuple[str, str]:
 def _comparison(name: str, kind: Kind, runs: Sequence[Result]) -> Figure | None:
     """Return a figure of how each line changed since the first quiet run; those that changed most are in colour."""
     names, lines = _compared(kind, runs)
-    busy = [bool(_busy_remark(run)) for run in runs[-RUNS_MAX:]]
+    busy = [bool(busy_remark(run)) for run in runs[-RUNS_MAX:]]
     series: list[tuple[float, Series]] = []
     for line, values in lines.items():
         known = [value for value, is_busy in zip(values, busy, strict=True) if value and value > 0 and not is_busy]
@@ -308,8 +308,8 @@ def _run(kind: Kind, runs: Sequence[Result], usual: str, suffix: str = "") -> It
     """Yield the plots and tables of the last of these runs; its machine only if that is not the `usual` one."""
     run = runs[-1]
     where = "" if machine_line(run) == usual else f"; {machine_line(run)}"
-    yield f'<p class="quiet">{escape(f"{run_name(run)}; {disk_line(run)}{where}{_beside(run)}")}</p>\n'
-    if busy := _busy_remark(run):
+    yield f'<p class="quiet">{escape(f"{run_name(run)}; {disk_line(run)}{where}{beside(run)}")}</p>\n'
+    if busy := busy_remark(run):
         yield f'<p class="worse">{escape(busy.capitalize())}, so rates and times are unsteady.</p>\n'
     if emulated := emulation(run):
         yield f"<p><b>{escape(emulated.capitalize())}.</b></p>\n"
@@ -327,7 +327,7 @@ def _run(kind: Kind, runs: Sequence[Result], usual: str, suffix: str = "") -> It
 
 
 def _runs(name: str, kind: Kind, runs: Sequence[Result]) -> Iterator[str]:
-    busy = [bool(_busy_remark(run)) for run in runs[-RUNS_MAX:]]
+    busy = [bool(busy_remark(run)) for run in runs[-RUNS_MAX:]]
     if any(busy):
         yield '<p class="worse">The machine was busy in the runs marked so: they say nothing about a change.</p>\n'
     if (figure := _comparison(name, kind, runs)) is not None:
@@ -345,9 +345,9 @@ def _runs(name: str, kind: Kind, runs: Sequence[Result]) -> Iterator[str]:
                 change, style = _change(kind, values[first], value) if is_compared else ("", "")
                 yield f'<td class="number {style}">{escape(figure_text(value) + change)}'
         yield "\n</table></div></details>\n"
-    rivals = {pair for run in runs for pair in _rivals(run).items()}  # a product that a run left out is no difference
+    rivals = {pair for run in runs for pair in rival_versions(run).items()}  # a product that a run left out is no difference
     if len({machine_line(run) for run in runs}) > 1 or len(dict(rivals)) < len(rivals):
-        rows = [[run_name(run), machine_line(run) + _beside(run)] for run in runs]
+        rows = [[run_name(run), machine_line(run) + beside(run)] for run in runs]
         yield from _table(Table("These runs differ in machine or versions", ["run", "machine"], rows))
 
 

@@ -128,12 +128,12 @@ def _rates_table(rows: Sequence[Row]) -> Table:
 
 def figure(row: Row, key: str, form: str) -> str:
     """Return a figure of a row with the standard deviation of its rounds."""
-    return f"{row[key]:{form}} {intervals._deviation_text(row[f'{key}_of_rounds']):>5}"
+    return f"{row[key]:{form}} {intervals.deviation_text(row[f'{key}_of_rounds']):>5}"
 
 
 def _percentile(row: Row, key: str) -> str:
     text = latency_text(row, key, ",.2f")
-    return text if text == "-" else f"{text} {intervals._deviation_text(row[f'{key}_of_rounds']):>5}"
+    return text if text == "-" else f"{text} {intervals.deviation_text(row[f'{key}_of_rounds']):>5}"
 
 
 def _short_versus(row: Row) -> str:

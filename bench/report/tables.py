@@ -99,11 +99,11 @@ def print_parts(parts: Parts, console: Console) -> None:
                 print_notes(console, *wrap(sentence, width, initial_indent="* ", subsequent_indent="  "))
             print_notes(console, *["", part.code, ""] * bool(part.code))
         elif part.rows and not part.folded:
-            for piece in _pieces(part, console.width):
+            for piece in pieces(part, console.width):
                 console.print(piece)
 
 
-def _pieces(table: Table, width: int) -> Iterator[rich.table.Table]:
+def pieces(table: Table, width: int) -> Iterator[rich.table.Table]:
     # A terminal would cut figures short, so a wide table goes on below, with its first column.
     columns = table.by_column()
     widths = [2 + max(len(line) for cell in column for line in cell.split("\n")) for column in columns]
@@ -130,7 +130,7 @@ def new_table(title: str | Text, label: str | Text, *figures: str | Text) -> ric
     return table
 
 
-def _rounds_text(settings: Mapping[str, Any]) -> str:
+def rounds_text(settings: Mapping[str, Any]) -> str:
     rounds = "one round" if settings["rounds"] == 1 else f"median of {settings['rounds']} rounds"
     return f"{rounds} of {settings['seconds']:g} s"
 

@@ -4,7 +4,7 @@ from pathlib import Path
 from typing import Any
 
 from .figures import COLOURS, GRID, INK, PNG_DPI
-from .machine import _busy_remark
+from .machine import busy_remark
 from .results import Row
 
 FAULTS = {"kill": "kill -9 of the master", "cut": "the master and its client are cut off"}
@@ -30,7 +30,7 @@ def draw(result: dict[str, Any], directory: Path) -> Path:
         bottom.set_xlabel("seconds after the fault")
     grid[0][0].set_xlim(result["rows"][0]["times_s"][0], min(row["times_s"][-1] for row in result["rows"]))
     handles, labels = grid[0][0].get_legend_handles_labels()
-    drawing.legend(handles, labels, loc="outside lower center", ncols=3, frameon=False, title=_busy_remark(result))
+    drawing.legend(handles, labels, loc="outside lower center", ncols=3, frameon=False, title=busy_remark(result))
     directory.mkdir(parents=True, exist_ok=True)
     drawing.savefig(directory / FILE, dpi=PNG_DPI)
     return directory / FILE

@@ -21,10 +21,10 @@ from ..load.process_counts import processor_ns
 from ..load.redis_benchmark import Shape
 from ..load.workload import Workload
 from ..report import kinds, results
-from ..report.intervals import _deviation_text
+from ..report.intervals import deviation_text
 from ..report.latencies import latency_notes, latency_text
 from ..report.results import Row
-from ..report.tables import Parts, Printer, Table, _rounds_text
+from ..report.tables import Parts, Printer, Table, rounds_text
 from ..systems import contestants, programs
 from ..systems.contestants import redis_server
 
@@ -133,12 +133,12 @@ def contest(result: dict[str, Any], title: str, ratios: Mapping[str, Callable[[R
     def text(of: Figures | None) -> str:
         if of is None:
             return ""
-        rate = f"{of['rps']:,.0f} {_deviation_text(of.get('rps_of_rounds', ()))}".rstrip()
+        rate = f"{of['rps']:,.0f} {deviation_text(of.get('rps_of_rounds', ()))}".rstrip()
         return f"{rate} ({latency_text(of, 'p99_ms', ',.2f')})"
 
     rows, names = result["rows"], kinds.names_in(result["rows"], "results")
-    title = f"{title} (p99 in ms), {_rounds_text(result['settings'])}"
-    table = Table.headed(title, "load", *(kinds._system(result, name) for name in names), *ratios)
+    title = f"{title} (p99 in ms), {rounds_text(result['settings'])}"
+    table = Table.headed(title, "load", *(kinds.system(result, name) for name in names), *ratios)
     for row in rows:
         rates = (text(row["results"].get(name)) for name in names)
         table.add_row(kinds.load_text(row), *rates, *(f"{ratio(row):.2f}" for ratio in ratios.values()))
@@ -154,14 +154,14 @@ def tables(result: dict[str, Any]) -> Parts:
         for name, of in row["results"].items():
             times = 1000 * of["p50_ms"], of["cpu_us"], of["follower_cpu_us"]
             table.add_row(
-                kinds._system(result, name), *(f"{us:,.0f}" if us >= 10 else f"{us:.1f}" * (us > 0) for us in times)
+                kinds.system(result, name), *(f"{us:,.0f}" if us >= 10 else f"{us:.1f}" * (us > 0) for us in times)
             )
         yield table
     yield from ["Both were offered the same rate, so compare the latencies"] * bool(is_offered)
     yield from latency_notes([*row["results"].values()], ["p99_ms"])
     for name, of in row["results"].items():
         if of.get("misses"):
-            yield f"{kinds._system(result, name)}: {of['misses']:,} misses in {of['samples']:,} requests"
+            yield f"{kinds.system(result, name)}: {of['misses']:,} misses in {of['samples']:,} requests"
     yield SHARED
 
 

@@ -38,7 +38,7 @@ def run(sizes: Sequence[int], seconds: float, with_instructions: bool, console: 
     source = Path(fastpaxos_live.__file__).resolve().parents[1]
     rows: list[Row] = []
     with results.workspace() as (data, facts):
-        library, skipped = cost._tools([cost.CORE] * with_instructions + [cost.CELL], data)
+        library, skipped = cost.tools([cost.CORE] * with_instructions + [cost.CELL], data)
         with Steps(len(sizes) * (3 + len(COMMANDS) * (1 + bool(library))), console) as step:
             for size in sizes:
                 loads = {name: Load(SHAPE, share, keys=KEYS, cells=size) for name, share in COMMANDS.items()}
@@ -149,7 +149,7 @@ def tables(result: dict[str, Any]) -> Parts:
     )  # fmt: skip
     for row in rows:
         table.add_row(
-            str(row["cells"]), *(cost._figure(row["results"][name][key]) for name, key in work),
+            str(row["cells"]), *(cost.figure(row["results"][name][key]) for name, key in work),
             *(f"{row['publish'][name]['processor_ns'] / 1000:,.1f}" for name in BURSTS),
             f"{100 * row['idle']['processor_share']:.2f}",
         )  # fmt: skip
@@ -160,7 +160,7 @@ def tables(result: dict[str, Any]) -> Parts:
     )  # fmt: skip
     for row in rows:
         counts = (of[key] for of in (row["idle"], *map(row["publish"].get, BURSTS)) for key in ("bytes", "packets"))
-        table.add_row(str(row["cells"]), str(row["idle"]["connections"]), *map(cost._figure, counts))
+        table.add_row(str(row["cells"]), str(row["idle"]["connections"]), *map(cost.figure, counts))
     yield table
     yield (
         f"cells of one replica; one has {settings['keys']:,} keys and all the load. Values and messages have "
@@ -168,7 +168,7 @@ def tables(result: dict[str, Any]) -> Parts:
     )
     yield "instructions: of the core alone, as `cost` counts them; the rest: of real processes"
     yield "bytes and packets: the data of both directions, without the headers of TCP and IP"
-    yield from cost._skipped_lines(settings["skipped"])
+    yield from cost.skipped_lines(settings["skipped"])
 
 
 show = Printer(tables)

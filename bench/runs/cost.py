@@ -107,8 +107,8 @@ def run(settings: Settings, console: Console) -> dict[str, Any]:
         generator.check(load)
     with _programs(settings, console) as (that, sources), results.workspace() as (directory, facts):
         kinds = builds.described(sources)
-        library, skipped = _tools(settings.parts, directory)
-        print_notes(console, *_skipped_lines(skipped))
+        library, skipped = tools(settings.parts, directory)
+        print_notes(console, *skipped_lines(skipped))
         jobs = [(load, name) for load in loads for name in sources]
         found: dict[Job, dict[str, Counts]] = {job: {role: {} for role in ROLES} for job in jobs}
 
@@ -174,7 +174,7 @@ def _programs(settings: Settings, console: Console) -> Iterator[tuple[str, dict[
             yield commit, {THIS: this, THAT: that}
 
 
-def _tools(parts: Sequence[str], directory: Path) -> tuple[Path | None, dict[str, str]]:
+def tools(parts: Sequence[str], directory: Path) -> tuple[Path | None, dict[str, str]]:
     """Return the library for callgrind if it can be used, and why counts are skipped, by their names."""
     library, skipped = None, {}
     try:
@@ -186,7 +186,7 @@ def _tools(parts: Sequence[str], directory: Path) -> tuple[Path | None, dict[str
     return library, skipped
 
 
-def _skipped_lines(skipped: dict[str, str]) -> list[str]:
+def skipped_lines(skipped: dict[str, str]) -> list[str]:
     return [f"{name.replace('_', ' ')} are not counted: {why}" for name, why in skipped.items()]
 
 
@@ -226,10 +226,10 @@ def tables(result: dict[str, Any]) -> Parts:
     for role in ROLES:
         table = Table.headed(f"an operation at the {role}", "load", *columns.values())
         for one in (one for one in result["rows"] if one["at"] == role):
-            table.add_row(one["load"], *(_figure(one["results"][THIS].get(name)) for name in columns))
+            table.add_row(one["load"], *(figure(one["results"][THIS].get(name)) for name in columns))
             if settings[THAT]:
                 theirs, ratios = one["results"][THAT], one["ratios"]
-                table.add_row("  that", *(_figure(theirs.get(name)) for name in columns))
+                table.add_row("  that", *(figure(theirs.get(name)) for name in columns))
                 table.add_row("  this / that", *(f"{ratios[name]:.3f}" if name in ratios else "" for name in columns))
         if table.rows:
             yield table
@@ -237,13 +237,13 @@ def tables(result: dict[str, Any]) -> Parts:
     if (cells := settings.get("cells", 1)) > 1:
         that = [f"this: one of {cells} cells of a cluster", f"{that[0]}, as a single cell with the same keys"]
     notes += builds.remark(settings.get("builds", {}))
-    yield from (*that, *notes, *_skipped_lines(settings["skipped"]))
+    yield from (*that, *notes, *skipped_lines(settings["skipped"]))
 
 
 show = Printer(tables)
 
 
-def _figure(count: float | None) -> str:
+def figure(count: float | None) -> str:
     if count is None:
         return "-"
     return f"{count:,.0f}" if count >= 100 or count == int(count) else f"{count:.{1 if count >= 10 else 3}f}"

@@ -12,7 +12,7 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from ..load.errors import LoadError
-from ..load.generator import Load, _own_keys
+from ..load.generator import Load, own_keys
 
 DRIVER = Path(__file__).parents[1] / "load/driven.py"
 REQUESTS = DRIVER.with_name("callgrind.c")
@@ -66,7 +66,7 @@ def measure(
         "command": load.command if isinstance(load, OnMembers) else "", "cells": 1 if is_single else load.cells,
     }  # fmt: skip
     # Under callgrind, finding them would take minutes.
-    numbers = _own_keys(load.keys, load.cells) if load.cells > 1 and not asked["command"] else ()
+    numbers = own_keys(load.keys, load.cells) if load.cells > 1 and not asked["command"] else ()
     command = [sys.executable, "-P", str(DRIVER), json.dumps(asked)]
     if library:
         command = [*CALLGRIND, "--callgrind-out-file=profile", *command, str(library)]

@@ -17,7 +17,7 @@ from ..load.generator import Load, Measured
 from ..load.measuring import Steps, steady
 from ..load.redis_benchmark import Shape
 from ..report import results
-from ..report.tables import Parts, Printer, Table, _rounds_text
+from ..report.tables import Parts, Printer, Table, rounds_text
 from ..systems import contestants, distance, hardware, patient
 from ..systems.contestants import Contestant
 from . import floor
@@ -231,7 +231,7 @@ def _row(name: str, values: list[float], target: float | None = None, value: flo
 def tables(result: dict[str, Any]) -> Parts:
     """Yield all rows."""
     settings = result["settings"]
-    table = Table.headed(_rounds_text(settings), "", "value")
+    table = Table.headed(rounds_text(settings), "", "value")
     for row in result["rows"]:
         table.add_row(row["name"], f"{row['value']:,.{2 if row['value'] < 100 else 0}f}")
     yield table

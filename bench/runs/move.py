@@ -30,7 +30,7 @@ from ..systems.snapshots import ONLY_ASKED, taken
 
 PARTS = 4  # the first of these moves, which is half of what the first cell has
 SLOTS = f"0-{SLOTS_OF_CLUSTER // PARTS - 1}"
-LIST = generator.KEY % generator._own_keys(1, PARTS)[0]
+LIST = generator.KEY % generator.own_keys(1, PARTS)[0]
 MEMBER = b"m" * 14
 FILL_MEMBERS = 1000  # in a request
 LARGE_BYTES = 64 << 10
@@ -67,7 +67,7 @@ class Case:
         if not self.value_bytes:
             pushed, popped = request(b"LPUSH", LIST, MEMBER), request(b"RPOP", LIST)
             yield from cycle([(pushed, b":%d" % (self.count + 1)), (popped, MEMBER)])
-        random, numbers, value = Random(0), generator._own_keys(self.count, PARTS), b"y" * self.value_bytes
+        random, numbers, value = Random(0), generator.own_keys(self.count, PARTS), b"y" * self.value_bytes
         while True:
             yield request(b"SET", generator.KEY % random.choice(numbers), value), b"+OK"
 

@@ -16,10 +16,10 @@ from fastpaxos_live.testing import connect, request
 from ..load import bullmq, generator, redis_benchmark, writes
 from ..load.errors import LoadError, through_failovers
 from ..load.measuring import Steps, medians, steady
-from ..load.redis_benchmark import Shape, _SetupError
+from ..load.redis_benchmark import SetupError, Shape
 from ..report import kinds, machine, results
-from ..report.intervals import _deviation_text
-from ..report.tables import Parts, Printer, Table, _rounds_text, print_notes
+from ..report.intervals import deviation_text
+from ..report.tables import Parts, Printer, Table, print_notes, rounds_text
 from ..systems import contestants, distance, etcd, floor, hardware, programs, pysyncobj_peer, sentinels, zookeeper
 from ..systems.contestants import Contestant, Peer, Workload
 from ..systems.programs import Program
@@ -254,7 +254,7 @@ def run(
             peers += stack.enter_context(known[name].start(directory / name.replace(" ", "-")))
         planned = {one: those for one, those in plan(peers, workloads).items() if one not in lacking}
         if beside and peers[1:] and not any(those[1:] for those in planned.values()):
-            raise _SetupError(f"none of these loads can be sent to {' or '.join(peer.name for peer in peers[1:])}")
+            raise SetupError(f"none of these loads can be sent to {' or '.join(peer.name for peer in peers[1:])}")
         seconds = seconds or round(min(WINDOW_S, BUDGET_S / sum(map(len, planned.values())) / (rounds + WARM_UP)), 1)
         rows = _measure_all(planned, rounds, max(seconds, 0.05), console)
     if replicas != contestants.REPLICAS or setup.delay_ms or hardware.sync_ms():
@@ -310,7 +310,7 @@ def plan(peers: Sequence[Peer], workloads: Sequence[Workload]) -> dict[Workload,
 
     found = {one: [peer for peer in peers if takes(peer, one)] for one in workloads or ALL if peers[0].takes(one)}
     if not found:
-        raise _SetupError(f"{REDIS_BENCHMARK} sends neither transactions nor mixed loads")
+        raise SetupError(f"{REDIS_BENCHMARK} sends neither transactions nor mixed loads")
     return found
 
 
@@ -395,7 +395,7 @@ def tables(result: dict[str, Any]) -> Parts:
     def to_faster(key: str, line: results.Row) -> str:
         return _ratio_text(of["ratio"], of["low"], of["high"]) if (of := line.get(key)) else ""
 
-    title, lone = f"requests/s, {_rounds_text(settings)}", [name for name in titles if name not in others]
+    title, lone = f"requests/s, {rounds_text(settings)}", [name for name in titles if name not in others]
     if others:
         ratios = {f"cell /\n{titles[name]}": partial(to_other, name) for name in others}
         yield table(title, "rps", [OURS, *others], "others", ratios)
@@ -416,7 +416,7 @@ def tables(result: dict[str, Any]) -> Parts:
 def _with_spread(key: str, figures: Mapping[str, Any]) -> str:
     if key not in figures:
         return ""
-    return f"{kinds.rounded_text(figures[key])} {_deviation_text(figures.get(f'{key}_of_rounds', ()))}".rstrip()
+    return f"{kinds.rounded_text(figures[key])} {deviation_text(figures.get(f'{key}_of_rounds', ()))}".rstrip()
 
 
 def _ratio_text(ratio: float, low: float, high: float) -> str:

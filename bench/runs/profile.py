@@ -73,7 +73,7 @@ def run(setting: Setting, load: Load, plan: Plan, out: Path, console: Console) -
             "speedscope": str(stacks),
         }  # fmt: skip
         result["settings"]["sampler"] = found.sampler
-        remarks = filter(None, (machine.emulation(result), machine._busy_remark(result)))
+        remarks = filter(None, (machine.emulation(result), machine.busy_remark(result)))
         notes = [*notes, *work_summary(sampled), *(f"{remark.capitalize()}." for remark in remarks)]
         title = f"{'A follower' if plan.of_follower else 'The master'} under {'SET ' * (not load.workload)}{load}"
         for file in (page, stacks):
@@ -121,7 +121,7 @@ def _measure(
     with ExitStack() as stack, Steps(3 + int(plan.sample_seconds / sampling.PART_S), console) as step:
         step("starting a cell")
         cell = new_cell(stack, directory, setting, plan.delay_ms)
-        cell._launch = sampling.launch_traceable  # type: ignore[method-assign]
+        cell.launch = sampling.launch_traceable  # type: ignore[method-assign]
         cell.start()
         distance.wait_started(cell)
         swept = SweptCell(stack, cell.addresses(), Login())
@@ -153,7 +153,7 @@ def _loaded(cell: SweptCell, workload: Workload) -> Iterator[None]:
     def window() -> None:
         try:
             cell.load(workload, WINDOW_S, "the load")
-        except generator._Unanswered:  # a busy machine may answer nothing in time
+        except generator.Unanswered:  # a busy machine may answer nothing in time
             pass
         except LoadError as error:
             cell.close_load()

@@ -18,7 +18,7 @@ from fastpaxos_live.testing import HOST, Cell, connect, free_ports, wait_until
 from ..load import writes
 from ..load.measuring import Steps, medians
 from ..report import machine, results
-from ..report.intervals import _deviation_text
+from ..report.intervals import deviation_text
 from ..report.results import Row
 from ..report.tables import Parts, Printer, Table
 from ..systems import contestants
@@ -200,7 +200,7 @@ def tables(result: dict[str, Any]) -> Parts:
         table.add_row(
             row["what"],
             f"{row['keys']:,}",
-            f"{_cell(row, 'seconds', 1, '.2f')} {_deviation_text(row.get('seconds_of_rounds', ()))}".strip(),
+            f"{_cell(row, 'seconds', 1, '.2f')} {deviation_text(row.get('seconds_of_rounds', ()))}".strip(),
             f"{1 / row['of_redis']:.2f}" if row.get("of_redis") else "",
             _cell(row, "replay_seconds", 1, ".2f"),
             _cell(row, "log_bytes", 1 << 20, ".0f"),

@@ -19,7 +19,7 @@ from ..load.measuring import Steps, medians, steady
 from ..load.redis_benchmark import Shape
 from ..report import results
 from ..report.results import Row
-from ..report.tables import Parts, Printer, Table, _rounds_text
+from ..report.tables import Parts, Printer, Table, rounds_text
 from ..systems.contestants import SHIPPED, master_port
 from ..systems.snapshots import ONLY_ASKED, taken
 from .recovery import restart
@@ -122,7 +122,7 @@ def _rates(cell: Cell, name: str, load: Load, seconds: float) -> dict[str, float
 def tables(result: dict[str, Any]) -> Parts:
     """Yield a line for each point, axis by axis."""
     settings = result["settings"]
-    title = _rounds_text(settings)
+    title = rounds_text(settings)
     columns = ("keys", "value\nB", "clients", "replicas", "SET/s", "p99\nms", "GET/s", "p99\nms", "RSS/key\nB")
     table = Table.headed(title, "axis", *columns, "start\ns", "snapshot\ns", "longest\nstep, ms")
     for row in result["rows"]:

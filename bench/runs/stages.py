@@ -15,7 +15,7 @@ from ..load.errors import LoadError
 from ..load.measuring import Steps
 from ..load.redis_benchmark import Shape
 from ..report import results
-from ..report.tables import Parts, Printer, Table, _pieces
+from ..report.tables import Parts, Printer, Table, pieces
 
 SHAPE = Shape(50, 16)
 
@@ -48,7 +48,7 @@ def stages_table(title: str, stages: list[results.Row]) -> Table:
 
 def table(title: str, stages: list[results.Row]) -> rich.table.Table:
     """Return that table for a terminal."""
-    return next(_pieces(stages_table(title, stages), sys.maxsize))
+    return next(pieces(stages_table(title, stages), sys.maxsize))
 
 
 def tables(result: dict[str, Any]) -> Parts:

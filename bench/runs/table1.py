@@ -19,10 +19,10 @@ from ..load.generator import PERCENTS, Load
 from ..load.measuring import Steps, medians
 from ..load.redis_benchmark import Shape
 from ..report import paper, results
-from ..report.intervals import _deviation_text
+from ..report.intervals import deviation_text
 from ..report.latencies import latency_text, shown
 from ..report.results import Row
-from ..report.tables import Parts, Printer, Table, _rounds_text
+from ..report.tables import Parts, Printer, Table, rounds_text
 from ..systems import distance, patient
 from ..systems.contestants import CORES, SHIPPED
 from ..systems.snapshots import ONLY_ASKED, is_busy, settle, taken_by_all, under_way, whole
@@ -289,7 +289,7 @@ def tables(result: dict[str, Any]) -> Parts:
     yield from (table(result["rows"]) for table in (_throughput, _ratios, _latency, _snapshots))
     slow = sum(min(row["rps_of_rounds"]) < max(row["rps_of_rounds"]) / 2 for row in result["rows"])
     yield (
-        f"{_rounds_text(settings)} \N{PLUS-MINUS SIGN} their standard deviation; fsync {settings['fsync']}; "
+        f"{rounds_text(settings)} \N{PLUS-MINUS SIGN} their standard deviation; fsync {settings['fsync']}; "
         f"{paper.database_text(result)}; {settings['load']}"
     )
     yield settings["where"]
@@ -325,7 +325,7 @@ def _throughput(rows: list[Row]) -> Table:
             compiled["unit"],
             f"{compiled['paper_figure_3db']:g}",
             high if low is None else f"{low:g}-{high}",
-            *(f"{of['figure']:,.0f} {_deviation_text(of['rps_of_rounds']):>4}" for of in (compiled, reference)),
+            *(f"{of['figure']:,.0f} {deviation_text(of['rps_of_rounds']):>4}" for of in (compiled, reference)),
         )
     return table
 

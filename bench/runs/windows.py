@@ -19,7 +19,7 @@ from ..load import build, pauses, real
 from ..load.errors import LoadError
 from ..load.generator import Measured
 from ..load.program import Program, counted
-from ..load.redis_benchmark import _SetupError
+from ..load.redis_benchmark import SetupError
 from ..load.workload import Workload
 from ..systems import distance, patient
 from ..systems.contestants import CORES, REPLICAS
@@ -169,8 +169,8 @@ class Windows:
                 return found, rate
             is_sending = bool(found.answered)
         if starts > STARTS_MAX:
-            raise _SetupError(f"--run: the program ends too soon for a window of {seconds:g} s{program.last_words()}")
-        raise _SetupError(
+            raise SetupError(f"--run: the program ends too soon for a window of {seconds:g} s{program.last_words()}")
+        raise SetupError(
             f"--run: the cell has got no write in {START_S:g} s; the program finds it by {{host}} and {{port}} in its "
             f"arguments, or by BENCH_HOST and BENCH_PORT{program.last_words()}"
         )
@@ -181,7 +181,7 @@ class Windows:
         except CommandFailed as error:
             raise LoadError(f"--run reads the counters of the master's admin port: {error}") from None
         if "histograms" not in counters:
-            raise _SetupError("--run needs the counters of the compiled core")
+            raise SetupError("--run needs the counters of the compiled core")
         return counters
 
 

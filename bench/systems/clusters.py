@@ -5,7 +5,7 @@ from collections.abc import Iterator, Mapping
 from contextlib import ExitStack, contextmanager
 from pathlib import Path
 
-from fastpaxos_live.testing import LONG_LEASE, PROGRAM, Cell, _inherited
+from fastpaxos_live.testing import LONG_LEASE, PROGRAM, Cell, inherited
 
 from ..load.errors import LoadError
 from .contestants import SHIPPED
@@ -16,7 +16,7 @@ def tool(*words: str) -> Iterator[subprocess.Popen[str]]:
     """Run `fastpaxos-live cluster` during the context, and then to its end. Raises LoadError if it fails."""
     with subprocess.Popen(
         [*PROGRAM, "cluster", *words], stdin=subprocess.DEVNULL, stdout=subprocess.DEVNULL,
-        stderr=subprocess.PIPE, text=True, env=_inherited(),
+        stderr=subprocess.PIPE, text=True, env=inherited(),
     ) as process:  # fmt: skip
         try:
             yield process

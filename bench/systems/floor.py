@@ -9,7 +9,7 @@ from pathlib import Path
 from fastpaxos_live.testing import free_ports, wait_until
 
 from ..load import generator
-from ..load.redis_benchmark import _SetupError
+from ..load.redis_benchmark import SetupError
 from .contestants import Peer, Workload, process
 
 NAME = "floor"
@@ -29,7 +29,7 @@ def processes(directory: Path) -> Iterator[list[Peer]]:
     program, log, (port,) = directory / NAME, directory / "output", free_ports(1)
     compiled = subprocess.run(["gcc", "-O2", "-o", program, SOURCE], capture_output=True, text=True)
     if compiled.returncode:
-        raise _SetupError(f"gcc can't compile {SOURCE}: {compiled.stderr.strip().splitlines()[0]}")
+        raise SetupError(f"gcc can't compile {SOURCE}: {compiled.stderr.strip().splitlines()[0]}")
 
     def measure(workload: Workload, seconds: float) -> dict[str, float]:
         return generator.measure(port, workload.generated(), seconds).flawless(f"{NAME}: {workload}").figures()
@@ -37,6 +37,6 @@ def processes(directory: Path) -> Iterator[list[Peer]]:
     with process([str(program), str(port), str(directory)], log):
         wait_until(log.read_text, "the floor")
         if (said := log.read_text().strip()) != "ready":
-            raise _SetupError(f"{said}; it needs direct and asynchronous writes, or leave it out with --beside")
+            raise SetupError(f"{said}; it needs direct and asynchronous writes, or leave it out with --beside")
         means = "its bytes are on the disks of 2 of 3; nothing is parsed or stored"
         yield [Peer(NAME, measure, means, "", "loadgen", value_bytes_max=VALUE_BYTES_MAX)]

@@ -21,7 +21,7 @@ from fastpaxos_live.ops.settings import rows_of
 from fastpaxos_live.text import escape, parse_address
 
 from ..load.errors import LoadError
-from ..load.redis_benchmark import _SetupError
+from ..load.redis_benchmark import SetupError
 from .policies import MARKED, fsync_of, policy_of
 from .swept import SweptCell
 
@@ -94,7 +94,7 @@ class RunningCell(SweptCell):
             run for one in shards_of(master.execute_command("CLUSTER", "NODES")) if one.is_source for run in one.slots
         ]
         if not slots:
-            raise _SetupError("this cell of the cluster has no slots, so it takes no writes")
+            raise SetupError("this cell of the cluster has no slots, so it takes no writes")
         tags = (f"{{{name}-{number}}}" for number in count())  # one tag keeps all keys in this cell
         return PREFIX + next(tag for tag in tags if any(a <= key_slot(tag.encode()) <= b for a, b in slots)) + ":"
 
@@ -127,7 +127,7 @@ class RunningCell(SweptCell):
         """Raise LoadError unless all that the benchmark will do is allowed. From now on it may write."""
         visit, info = self._visit, self.first_info
         if (tried := record_in(info, "settings_of_trial")) and (changes_settings or policies):
-            raise _SetupError(
+            raise SetupError(
                 f"the cell has a trial of {', '.join(tried)}, perhaps of another sweep: wait for its end, or end it "
                 "with `fastpaxos-live config set --trial 0`"
             )
@@ -143,7 +143,7 @@ class RunningCell(SweptCell):
         if leftovers := self._leftovers():
             self._say(leftovers)
         if needs and self.use:
-            raise _SetupError(f"the cell {self.use}, so this needs {'; '.join(needs)}")
+            raise SetupError(f"the cell {self.use}, so this needs {'; '.join(needs)}")
         if not has_prefix:
             self._say("the keys that the program writes stay in the cell")
             return

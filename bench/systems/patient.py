@@ -47,7 +47,7 @@ def window(port: int, load: Load, seconds: float, name: str) -> Measured:
     """Measure for that time, or longer if nothing is answered in it. Raises LoadError, which begins with `name`."""
     try:
         return generator.measure(port, load, seconds).flawless(name)
-    except generator._Unanswered:  # a busy machine may not even run the generator in so short a time
+    except generator.Unanswered:  # a busy machine may not even run the generator in so short a time
         if 4 * seconds > WINDOW_MAX_S:
             raise
         return window(port, load, 4 * seconds, name)

@@ -19,7 +19,7 @@ from ..load import generator
 from ..load.driver import Driver, Server
 from ..load.errors import LoadError, is_of_failover
 from ..load.generator import Measured
-from ..load.redis_benchmark import _SetupError
+from ..load.redis_benchmark import SetupError
 from ..load.workload import Workload
 from . import patient
 
@@ -68,7 +68,7 @@ class SweptCell:
             try:
                 first = self._asker.ask_any(self._addresses)
             except CommandFailed as error:
-                raise _SetupError(str(error)) from None
+                raise SetupError(str(error)) from None
             listed = [member.client for member in members_of(first)]
             for address in dict.fromkeys([*self.login.addresses(self._addresses), *listed]):
                 info = self._asker.ask(address)
@@ -79,7 +79,7 @@ class SweptCell:
                     return info
             master = next((one for one in members_of(first) if one.name == first["master"]), None)
             if master and not any(map(self._asker.ask, listed)):
-                raise _SetupError(f"no member answers at its own address: forward that of the master, {master.client}")
+                raise SetupError(f"no member answers at its own address: forward that of the master, {master.client}")
             if time.monotonic() > deadline:
                 raise LoadError(f"no master answers at {', '.join(map(str, listed))}")
             time.sleep(10 * POLL_S)
@@ -92,12 +92,12 @@ class SweptCell:
                 return work()
             except redis.ResponseError as error:
                 if code_of(error) not in TRANSIENT:
-                    raise _SetupError(f"{name}: {escape(str(error))}") from None
+                    raise SetupError(f"{name}: {escape(str(error))}") from None
                 trouble = str(error)
             except (redis.ConnectionError, redis.TimeoutError, _Moved) as error:
                 trouble = str(error)
             except LoadError as error:
-                if isinstance(error, _SetupError) or not (is_of_failover(error) or self._has_left()):
+                if isinstance(error, SetupError) or not (is_of_failover(error) or self._has_left()):
                     raise
                 trouble = str(error)
             self.repeats += 1
@@ -135,7 +135,7 @@ class SweptCell:
             raise _Moved("the trial has ended")
         if is_changed or own.get("window") != first.get("window") or tried != self._tried:
             self._tried = {} if tried and tried.items() - self._tried.items() else self._tried  # another one's trial
-            raise _SetupError("somebody else has changed the cell's settings, which holds: the sweep stops")
+            raise SetupError("somebody else has changed the cell's settings, which holds: the sweep stops")
         return info
 
     # --- loads
@@ -159,7 +159,7 @@ class SweptCell:
         allowed = int(MEMORY_SHARE * limit - used) // GROWTH if limit else 1 << 60
         if allowed < max(least, 1):
             risk = "be refused" if info["maxmemory_policy"] == "noeviction" else "evict keys"
-            raise _SetupError(
+            raise SetupError(
                 f"the cell has {used / 2**20:,.1f} of its {limit / 2**20:,.1f} MiB of memory in use, so more writes "
                 f"might {risk}: use fewer keys, smaller values or fewer requests under way"
             )
@@ -181,7 +181,7 @@ class SweptCell:
             try:
                 parts.append(self._driver.measure(workload, part_s, bytes_max=allowed, slow_ms=slow_ms).flawless(name))
                 is_answered = True
-            except generator._Unanswered as error:  # a busy machine may not even run the generator in so short a time
+            except generator.Unanswered as error:  # a busy machine may not even run the generator in so short a time
                 if part_s > PART_S:
                     raise
                 parts += [error.measured] if error.measured and error.measured.late else []  # or a stall would vanish

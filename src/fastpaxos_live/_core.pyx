@@ -296,10 +296,10 @@ cdef class Replica(LogInterface):
         return replica_has_notices(&self.state)
 
     def drain_notices(self) -> list:
-        cdef bytes packed = self._drain_packed_notices()
+        cdef bytes packed = self.drain_packed_notices()
         return notices_unpack(packed, <const char *>packed + len(packed))
 
-    def _drain_packed_notices(self) -> bytes:
+    def drain_packed_notices(self) -> bytes:
         cdef Buf *noted = &self.state.pushes.notices
         cdef size_t size = 0, count = 0
         pushes_take_changes(&self.state, NOBODY_ID)
@@ -608,7 +608,7 @@ cdef class Replica(LogInterface):
         cdef const Buf *map = &self.state.dbs.shared.cluster.map
         return map.data[:map.end] if map.end else b""
 
-    def _propose_steps(self, bytes steps not None):
+    def propose_steps(self, bytes steps not None):
         if not clustering_propose(&self.state, steps, len(steps)):
             raise ValueError("these are no steps")
 
@@ -617,29 +617,29 @@ cdef class Replica(LogInterface):
         clustering_review(&self.state)
         return is_on
 
-    def _hold_writes(self, bint is_on):
+    def hold_writes(self, bint is_on):
         self.state.clustering.holds_writes = is_on and replica_serving(&self.state)
         clustering_review(&self.state)
 
-    def _begin_export(self, bytes slots not None, uint64_t bytes_max) -> bool:
+    def begin_export(self, bytes slots not None, uint64_t bytes_max) -> bool:
         if len(slots) != SLOTS_OF_CLUSTER:
             raise ValueError("there must be a byte for each slot")
         return bool(db_begin_export(&self.state.dbs, slots, bytes_max))
 
-    def _step_export(self):
+    def step_export(self):
         return new_record(interfaces.SnapshotStep, cluster_step_export(&self.state.dbs))
 
-    def _take_writes(self, uint64_t bytes_max) -> bytes:
+    def take_writes(self, uint64_t bytes_max) -> bytes:
         return cluster_take_writes(self.state.dbs.shared.cluster.export, bytes_max)
 
-    def _end_export(self):
+    def end_export(self):
         db_end_copy(&self.state.dbs)
         cluster_drop_export(&self.state.dbs.shared.cluster)
 
-    def _foreign_keys(self, uint32_t database, uint64_t cursor) -> tuple:
+    def foreign_keys(self, uint32_t database, uint64_t cursor) -> tuple:
         return cluster_foreign_keys(self.state.dbs.of[database % DATABASES_MAX], cursor)
 
-    def _publish(self, bytes channel not None, bytes message not None):
+    def publish(self, bytes channel not None, bytes message not None):
         cluster_publish(&self.state, channel, message)
 
     def skip_messages(self):

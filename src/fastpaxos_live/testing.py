@@ -202,7 +202,7 @@ def request(*arguments: bytes) -> bytes:
     return b"".join(parts)
 
 
-def _inherited() -> dict[str, str]:
+def inherited() -> dict[str, str]:
     # On a machine that runs a real replica, FASTPAXOS_DATA and the like would take precedence over the test's file.
     return {name: value for name, value in os.environ.items() if not name.startswith("FASTPAXOS_")}
 
@@ -221,7 +221,7 @@ class Cell:
     are killed; if an exception is the cause, the end of their output is printed.
     """
 
-    _log_output: TextIO | None = None  # of `show_logs`, in place of standard output
+    log_output: TextIO | None = None  # of `show_logs`, in place of standard output
 
     def __init__(
         self,
@@ -241,7 +241,7 @@ class Cell:
         settings: Mapping[str, object] | None = None,
     ) -> None:
         self.password = password
-        self._environ = _inherited() | ({"FASTPAXOS_REQUIREPASS": password} if password else {})
+        self._environ = inherited() | ({"FASTPAXOS_REQUIREPASS": password} if password else {})
         if password and not secret:
             self._environ["FASTPAXOS_INSECURE"] = "true"
         if "bootstrap" not in (settings or {}):  # a test may start only a majority; `start` gives `--new` only once
@@ -318,7 +318,7 @@ class Cell:
                 command.append("--new")
             self._begun.add(i)
             with self.log(i).open("ab") as log:
-                self._processes[i] = self._launch(
+                self._processes[i] = self.launch(
                     command,
                     stdin=subprocess.DEVNULL,
                     stdout=log,
@@ -327,7 +327,7 @@ class Cell:
                 )
 
     @staticmethod
-    def _launch(command: list[str], **options: Any) -> "subprocess.Popen[bytes]":
+    def launch(command: list[str], **options: Any) -> "subprocess.Popen[bytes]":
         return subprocess.Popen(command, **options)
 
     def kill(self, *ids: int) -> None:
@@ -517,7 +517,7 @@ class Cell:
         for i in self.ids:
             if self.log(i).exists():
                 tail = self.log(i).read_bytes()[-LOG_TAIL_BYTES:].decode(errors="replace")
-                print(f"--- r{i}, port {self.ports[i]}\n{tail}", file=self._log_output, flush=True)
+                print(f"--- r{i}, port {self.ports[i]}\n{tail}", file=self.log_output, flush=True)
 
     def __enter__(self) -> Self:
         try:

@@ -10,7 +10,7 @@ from html import escape
 import numpy as np
 import pytest
 from bench.__main__ import app
-from bench.cli.settings import _draw
+from bench.cli.settings import draw_pictures
 from bench.load.redis_benchmark import Shape
 from bench.report import advice, kinds, report, results
 from bench.runs import sweep, turns
@@ -243,7 +243,7 @@ def test_neither_advice_nor_curves_have_a_p99_without_its_samples(rate):
 def test_a_sweep_without_any_p99_ends_well(tmp_path, capsys, loads, said):
     grid = replace(BYTES, shapes=BYTES.shapes[:loads], batch_bytes=(M,))
     result = sweep._result(results.facts(tmp_path), points(curve(300), 0, grid), 0.1, 0.0)
-    _draw(result | {"rows": [row | {"samples": 10} for row in result["rows"]]}, tmp_path)
+    draw_pictures(result | {"rows": [row | {"samples": 10} for row in result["rows"]]}, tmp_path)
     assert said in capsys.readouterr().err
 
 

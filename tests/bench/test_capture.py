@@ -467,7 +467,7 @@ def calls(client):
 @pytest.mark.parametrize("program", [DJANGO, CELERY], ids=["Django", "Celery"])
 def test_the_replay_of_an_application_has_its_commands(tmp_path, monkeypatch, program):
     require_tool("redis-server")
-    monkeypatch.setattr("bench.cli.settings._draw", lambda *_: None)
+    monkeypatch.setattr("bench.cli.settings.draw_pictures", lambda *_: None)
     library = {"PYTHONPATH": str(installed("celery"))} if program is CELERY else {}
     with redis_server(tmp_path / "redis", "--appendonly", "no") as port, connect(port) as client:
         with capturing(f"{HOST}:{port}", out := tmp_path / "app.toml", "--seconds", "600", "--json") as process:

@@ -17,7 +17,7 @@ from fastpaxos_live.testing import HOST
 
 def test_the_keys_of_a_load_are_those_of_the_first_cell():
     for cells in (1, 3, 32):
-        slots = [key_slot(generator.KEY % number) for number in {*generator._own_keys(500, cells)}]
+        slots = [key_slot(generator.KEY % number) for number in {*generator.own_keys(500, cells)}]
         assert len(slots) == 500 and 0.9 * 16384 / cells < max(slots) < 16384 // cells
 
 

@@ -73,7 +73,7 @@ def test_docs_does_not_measure_on_a_busy_machine(page, tmp_path, capsys, monkeyp
 
 def test_a_page_next_to_the_pictures_is_protected(tmp_path):
     (tmp_path / "page.md").write_text(OLD.replace("failover", "sentinels"))
-    assert list(markdown._objections([], tmp_path, {"sentinels": ""}, False, False))
+    assert list(markdown.objections_to([], tmp_path, {"sentinels": ""}, False, False))
 
 
 def test_what_a_table_loses():
@@ -91,7 +91,7 @@ def test_other_figures_are_no_loss_for_the_real_pages():
 def test_a_moment_of_work_is_not_a_busy_machine(monkeypatch):
     monkeypatch.setattr(busy_machine, "share", iter([0.9, 0.0]).__next__)
     monkeypatch.setattr(machine, "_SETTLE_S", 0)
-    assert machine._busy_share() == 0
+    assert machine.lasting_busy_share() == 0
 
 
 def test_sizes_as_the_tables_print_them():

@@ -37,7 +37,7 @@ def sets_row() -> results.Row:
 def test_the_readme_has_the_same_ratio_as_the_results():
     run = {"rows": [sets_row()], "settings": {"versions": {"redis alone": "Redis 8", "valkey alone": "Valkey 9"}}}
     ratios = [("SET 50 x 1, 100 B", 1.3, 0.9, 2.0)]
-    assert [*headlines._of_peers(run)] == [("Redis 8 or Valkey 9, without replicas", ratios)]
+    assert [*headlines.of_peers(run)] == [("Redis 8 or Valkey 9, without replicas", ratios)]
 
 
 def test_the_ratio_is_to_the_faster_of_redis_and_valkey() -> None:

@@ -253,7 +253,7 @@ def test_only_measured_products_are_named_and_compared() -> None:
     assert not differ({"redis alone": "Redis 8.8.0"}, {"etcd": "etcd 3.5.0"})
     assert differ({"redis alone": "Redis 8.8.0"}, {"redis": "Redis 7.0.15"})
     for kind in ("quick", "cost", "sweep", "stages"):
-        assert bool(machine._beside(run_of(kind, 1, {}, redis_server="Redis server v=7"))) == (kind == "quick")
+        assert bool(machine.beside(run_of(kind, 1, {}, redis_server="Redis server v=7"))) == (kind == "quick")
 
 
 @pytest.mark.long

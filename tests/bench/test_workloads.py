@@ -225,7 +225,7 @@ def test_beside_names_an_offered_rate(tmp_path, capsys):
 
 @pytest.mark.long
 def test_a_sweep_names_the_options_that_profile_its_workload(tmp_path, capsys, monkeypatch):
-    monkeypatch.setattr("bench.cli.settings._draw", lambda *_: None)
+    monkeypatch.setattr("bench.cli.settings.draw_pictures", lambda *_: None)
     short = "--rounds 1 --seconds 0.05 --rates 0 --fsync never --batch-requests 0".split()
     words = "--command", "INCR n:__key__", "--keys", "7", "--out", str(tmp_path)
     assert not app(["sweep", *short, *words], standalone_mode=False)

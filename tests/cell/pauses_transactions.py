@@ -172,7 +172,7 @@ class Load:
         made = call.transaction
         try:
             if replies[-1][0] == b"-":
-                made.outcome = self._outcome_of(wire, replies)
+                made.outcome = self.outcome_of(wire, replies)
             elif len(replies) > 1 and replies[:-1] != [OK, *[QUEUED] * (len(replies) - 2)]:
                 raise Wrong
             elif (found := call.unpack(replies[-1])) is None:
@@ -182,7 +182,7 @@ class Load:
         except Wrong:
             self._site.history.violation("wrong reply", f"{made}: {replies!r:.300}")
 
-    def _outcome_of(self, wire: Wire, replies: list[Any]) -> Outcome:
+    def outcome_of(self, wire: Wire, replies: list[Any]) -> Outcome:
         text = next(text for kind, text in replies if kind == b"-")
         self._site.counts["-" + text.split()[0].decode() + " disk full" * (b"disk full" in text)] += 1
         if text.startswith(b"UNKNOWN"):
@@ -282,7 +282,7 @@ class Load:
         reply, now = replies[0]
         try:
             if reply[0] == b"-":
-                self._outcome_of(wire, [reply])  # that of this copy, which says nothing about the others
+                self.outcome_of(wire, [reply])  # that of this copy, which says nothing about the others
                 return answer, False
             if answer is None:
                 self._take(wire, call, [reply], now)

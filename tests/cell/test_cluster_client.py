@@ -223,7 +223,7 @@ def test_a_multiop_with_the_cluster_client_of_redis_py(pair):
 def test_a_write_whose_reply_is_lost_is_not_repeated_at_the_next_owner(pair, client):
     """The first attempt is executed, and its slot moves before the client knows that."""
     assert client.incr(LOW) == 1
-    pool = client._replicas.of(pair[0].addresses()).connection_pool
+    pool = client.replicas.of(pair[0].addresses()).connection_pool
     pool.disconnect()
     pool.reset()
 

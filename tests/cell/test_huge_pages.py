@@ -169,7 +169,7 @@ def test_a_replica_stays_within_its_container_with_waiting_clients_and_with_othe
     if subprocess.run([*prefix, "true"]).returncode:
         pytest.skip("it needs user namespaces")  # to show the replica a limit without the rights of root
     cell = Cell(tmp_path, 1, fsync="never", lease=LONG_LEASE, limits={"snapshot_log_bytes": 0})
-    cell._launch = lambda command, **options: subprocess.Popen([*prefix, *command], **options)
+    cell.launch = lambda command, **options: subprocess.Popen([*prefix, *command], **options)
     with cell, ExitStack() as stack:
         client = cell.client(1)
         assert fill(client, range(count))

@@ -29,7 +29,7 @@ def test_no_replica_outgrows_its_container(tmp_path, size):
     limit = (size - 72 * MIB) // 2
     limits = {"memory_bytes_max": limit, "clients_bytes_max": size // 4, "value_bytes_max": size // 16}
     cell = Cell(tmp_path, lease=LONG_LEASE, limits=limits | {"snapshot_log_bytes": 0})
-    cell._launch = lambda command, **options: subprocess.Popen([*prefix, *command], **options)
+    cell.launch = lambda command, **options: subprocess.Popen([*prefix, *command], **options)
     with cell:
         client, refused, value = cell.client(cell.master()), 0, bytes(size // 16)
         client.set("huge", value)
@@ -57,7 +57,7 @@ def test_slow_readers_get_only_what_a_full_store_has_left(tmp_path):
     if subprocess.run([*prefix, "true"]).returncode:
         pytest.skip("it needs user namespaces")
     cell = Cell(tmp_path, 1, fsync="never", lease=LONG_LEASE, limits={"snapshot_log_bytes": 0, "undo_s": 0})
-    cell._launch = lambda command, **options: subprocess.Popen([*prefix, *command], **options)
+    cell.launch = lambda command, **options: subprocess.Popen([*prefix, *command], **options)
     with cell:
         client = cell.client(1)
         client.mset({"huge": bytes(15 * MIB), "large": bytes(270_000)})

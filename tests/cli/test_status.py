@@ -336,7 +336,7 @@ class Answers(Asker):
         self.infos = {port: listed | each for port, each in infos.items()}
 
     def ask(self, address: Address) -> Info | None:
-        self._errors[address] = "Connection refused"
+        self.errors[address] = "Connection refused"
         return self.infos.get(address.port)
 
 

@@ -31,7 +31,7 @@ class Replicas:
 
     def client(self, kind: Any, connect: Any = None) -> Any:
         client = kind("h:1", "h:2", "h:3")
-        client._replicas._make = connect or self.connect
+        client.replicas._make = connect or self.connect
         return client
 
     def connect(self, address: str, use: Use, _: Any) -> Any:
@@ -152,7 +152,7 @@ def test_a_full_memory_does_not_hide_what_is_unknown() -> None:
 @pytest.mark.parametrize("kind", [Client, AsyncClient])
 @pytest.mark.parametrize(("given", "times"), [({}, 2.0), ({"socket_timeout": 7.0}, 7.0)])
 def test_an_attempt_to_connect_takes_no_longer_than_others(kind: Any, given: dict[str, float], times: float) -> None:
-    options = kind("h:1", **given)._replicas.options
+    options = kind("h:1", **given).replicas.options
     assert (options["socket_timeout"], options["socket_connect_timeout"]) == (times, times)
 
 
@@ -185,7 +185,7 @@ def test_the_arguments_of_redis_py(kind: Any, library: Any) -> None:
 def test_addresses_as_people_write_them(kind: Any) -> None:
     for client in (kind("[::1]:7, redis://h:8"), kind("::1:7", "h:8"), kind.from_url("redis://[::1]:7,h:8")):
         assert client._seed.addresses == ("[::1]:7", "h:8")
-        assert client._replicas.of("[::1]:7").connection_pool.connection_kwargs["host"] == "::1"
+        assert client.replicas.of("[::1]:7").connection_pool.connection_kwargs["host"] == "::1"
     options = kind.from_url("redis://me:a?b@h:7?max_connections=3")._options
     assert (options["username"], options["password"], options["max_connections"]) == ("me", "a?b", 3)
     for wrong in (("",), ("h:7", "i"), ("redis://me:hunter2@h:7",)):
@@ -207,7 +207,7 @@ def test_a_thread_waits_for_its_turn_no_longer_than_the_retry_timeout() -> None:
         return b"PONG" if answered.wait(60) else b""
 
     client = Client("h:1", max_connections=1, patience=0.01)
-    client._replicas._make = lambda *_: SimpleNamespace(execute_command=execute_command)
+    client.replicas._make = lambda *_: SimpleNamespace(execute_command=execute_command)
     with ThreadPoolExecutor() as pool:
         first = pool.submit(client.ping)
         assert sent.wait(60)
@@ -226,7 +226,7 @@ def test_a_task_waits_for_its_turn_no_longer_than_the_retry_timeout() -> None:
             return b"PONG"
 
         client = AsyncClient("h:1", max_connections=1, retry_timeout=0.01)
-        client._replicas._make = lambda *_: SimpleNamespace(execute_command=execute_command)
+        client.replicas._make = lambda *_: SimpleNamespace(execute_command=execute_command)
         first = asyncio.ensure_future(client.ping())
         with pytest.raises(redis.ConnectionError, match="Too many connections"):
             await asyncio.ensure_future(client.ping())

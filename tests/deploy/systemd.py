@@ -57,7 +57,7 @@ class Service:
         exits = len(self.exits)
         with self._lock:
             assert self._process is None
-            self._launch()
+            self.launch()
         if self._unit.get("Type") == "notify":
             wait_until(lambda: "READY=1" in self.notes or self.exits[exits:], f"READY=1 from {self.machine.name}")
             assert not self.exits[exits:], f"the start failed at {self.machine.name}"
@@ -69,7 +69,7 @@ class Service:
             code = stop(process, how, float(self._unit.get("TimeoutStopSec", "90")))
             assert how != signal.SIGTERM or code in (0, -signal.SIGTERM), f"{self.machine.name} stopped with {code}"
 
-    def _launch(self) -> None:
+    def launch(self) -> None:
         text = self.machine.path(TEMPLATE if self._instance else UNIT).read_text()
         unit = self._unit = Unit(text.replace("%l", self.machine.name).replace("%i", self._instance))
         user = unit.get("User")
@@ -98,7 +98,7 @@ class Service:
                     self._process = None
                     kept_down = str(code) in self._unit.all("RestartPreventExitStatus")
                     if self._unit.get("Restart") == "always" and not kept_down:
-                        self._launch()
+                        self.launch()
 
     def close(self) -> None:
         self._is_closed = True

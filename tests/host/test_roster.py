@@ -7,7 +7,7 @@ from tests.kit.hand import CELL_ID, config
 from fastpaxos_live import _core
 from fastpaxos_live.codec.frames import Member, members_encode
 from fastpaxos_live.disk.datadir import Identity, open_data_dir
-from fastpaxos_live.host.roster import Roster, _newest, recall
+from fastpaxos_live.host.roster import Roster, newest_membership, recall
 from fastpaxos_live.peers.handshake import Greeter, Refused, Terms
 from fastpaxos_live.peers.lineage import RANDOM_BITS
 from fastpaxos_live.peers.notes import Forgotten, Notes, Past
@@ -245,7 +245,7 @@ def test_a_blank_disk_adds_nothing_to_the_majority_of_a_generation(side, is_blan
     (1, 7, True), (1, 0, True), (3, 7, True), (1, 8, False), (5 << RANDOM_BITS, 7, False)])
 def test_what_a_joiner_was_told_does_not_outrank_the_lineage_that_it_has_recorded(generation, founding, is_taken):
     kept, told = Membership(1, 5, seats_of("a b"), 1, 7), Membership(generation, 500, seats_of("a +b"), 1, founding)
-    assert _newest(kept, told) == (told if is_taken else kept)
+    assert newest_membership(kept, told) == (told if is_taken else kept)
 
 
 def test_the_longest_members_fit_into_a_hello(side):

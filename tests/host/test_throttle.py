@@ -13,8 +13,8 @@ from fastpaxos_live.host.throttle import (
     READS_FASTER,
     URGENT,
     CatchUpThrottle,
+    StepSize,
     Throttle,
-    _StepSize,
     block_s,
     log_pressure,
 )
@@ -45,7 +45,7 @@ def test_the_share_of_the_disk_depends_on_the_log(values_per_s, step_s, pressure
     (0.001, 500e6, 256), (0.04, 500e6, 1024), (0.28, 500e6, 4096), (0.001, 1e6, 512),
 ])  # fmt: skip
 def test_steps_grow_only_if_syncs_are_slow_whatever_they_write(sync_s: float, bytes_per_s: float, kib: int) -> None:
-    size = _StepSize(LIMITS)
+    size = StepSize(LIMITS)
     for _ in range(20):
         size.note(sync_s + size.bytes / bytes_per_s)
     assert size.bytes == kib << 10

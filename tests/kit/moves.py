@@ -106,7 +106,7 @@ class Owner(Watched):
     def take(self, *steps: Step) -> int:
         """Log steps, and return the phase after them."""
         before = self.state
-        self.replica._propose_steps(steps_encode(before, [*steps]))
+        self.replica.propose_steps(steps_encode(before, [*steps]))
         self.until(lambda: self.state.steps == before.steps + len(steps))
         return self.state.phase
 
@@ -120,7 +120,7 @@ class Owner(Watched):
         for database in range(DATABASES_MAX):
             cursor = None
             while cursor != 0:
-                cursor, keys = self.replica._foreign_keys(database, cursor or 0)
+                cursor, keys = self.replica.foreign_keys(database, cursor or 0)
                 if keys:
                     self.take(Step(spec.STEP_SWEEP, keys, database))
         self.take(Step(after=(spec.PHASE_IDLE, False)))
@@ -128,18 +128,18 @@ class Owner(Watched):
     # --- as the source
     def export(self, bytes_max: int = 1 << 30) -> Iterator[Step]:
         """Begin to export MOVING, and return its chunks, which are made on demand."""
-        self.until(lambda: self.replica._begin_export(WANTED, bytes_max))
+        self.until(lambda: self.replica.begin_export(WANTED, bytes_max))
         return self._chunks()
 
     def _chunks(self) -> Iterator[Step]:
         state = SNAPSHOT_MORE
         while state == SNAPSHOT_MORE:
-            state, _, database, keys, chunk = self.replica._step_export()
+            state, _, database, keys, chunk = self.replica.step_export()
             if chunk:
                 yield self._part(spec.STEP_KEYS, chunk, database, keys)
 
     def writes(self, bytes_max: int = 1 << 30) -> Step:
-        return self._part(spec.STEP_WRITES, self.replica._take_writes(bytes_max))
+        return self._part(spec.STEP_WRITES, self.replica.take_writes(bytes_max))
 
     def _part(self, *content: Any) -> Step:
         level = self.replica.levels().current

@@ -21,8 +21,8 @@ REQUESTS = (
 def state(one):
     tracking, audience = one.tracking, one.audience
     return (
-        one.counts(), one.outlets.work, audience.patterns.work, audience._matched, audience.totals, audience.own,
-        audience._changes, one.channels._bytes, [*tracking.table], tracking._key_bytes, tracking._own, tracking._untold,
+        one.counts(), one.outlets.work, audience.patterns.work, audience.matched, audience.totals, audience.own,
+        audience.changes, one.channels.bytes, [*tracking.table], tracking.key_bytes, tracking.own, tracking.untold,
         [(each.marks, each.names) for each in one.outlets.listeners.values()])
 
 

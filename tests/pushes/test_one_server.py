@@ -69,7 +69,7 @@ def test_a_replica_that_catches_up_reads_the_tables_in_steps(monkeypatch):
     monkeypatch.setattr(hub, "STEP_WORK", 1)
     for _ in range(3):
         late.poll()
-        revisions.add(late._revision)
+        revisions.add(late.revision)
     assert len(revisions) == 3
 
 

@@ -113,12 +113,12 @@ def test_a_start_waits_for_the_names_of_its_peers_and_says_so(monkeypatch: pytes
     monkeypatch.setattr(listening, "_RETRY_S", 0)
     steps = iter([lambda: None, lambda: monkeypatch.setitem(HOSTS, "late", "127.0.0.3")])
     with capture_logs() as lines:
-        found = listening._when_routed(lambda: bound("me=debian b=late", "peer"), lambda: next(steps)())
+        found = listening.when_routed(lambda: bound("me=debian b=late", "peer"), lambda: next(steps)())
     assert ipv4(found) == ["127.0.1.1"]
     (line,) = lines
     assert line["event"].startswith("waiting: ") and "no way to late" in line["event"]
     with pytest.raises(OSError, match="is this the machine of"):
-        listening._when_routed(lambda: bound("me=far b=debian"), pytest.fail)
+        listening.when_routed(lambda: bound("me=far b=debian"), pytest.fail)
 
 
 def test_the_wait_extends_the_start_timeout(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -126,7 +126,7 @@ def test_the_wait_extends_the_start_timeout(tmp_path: Path, monkeypatch: pytest.
     monkeypatch.setenv("NOTIFY_SOCKET", path := str(tmp_path / "notify"))
     with socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM | socket.SOCK_NONBLOCK) as manager:
         manager.bind(path)
-        listening._when_routed(
+        listening.when_routed(
             lambda: bound("me=debian b=late", "peer"), lambda: monkeypatch.setitem(HOSTS, "late", "127.0.0.3"))
         assert manager.recv(1000).startswith(b"STATUS=waiting")
         assert manager.recv(1000).startswith(b"EXTEND_TIMEOUT_USEC=")

@@ -81,7 +81,7 @@ def test_many_clients_share_system_calls_unless_a_setting_forbids_it(tmp_path):
 
 def test_a_replica_serves_as_well_where_the_kernel_refuses(tmp_path):
     cell = Cell(tmp_path, 1)
-    cell._launch = lambda command, **options: subprocess.Popen([sys.executable, "-c", REFUSING, *command], **options)
+    cell.launch = lambda command, **options: subprocess.Popen([sys.executable, "-c", REFUSING, *command], **options)
     with cell, ExitStack() as stack:
         links = greeted(stack, lambda: Connection(cell.ports[1]), 9)
         assert burst(cell, links, b"INCR", b"k#") == ([b":1"] * 9, 0)
@@ -91,7 +91,7 @@ def test_a_replica_serves_as_well_where_the_kernel_refuses(tmp_path):
 def test_without_io_uring_a_replica_survives_a_filter_that_kills_for_it(tmp_path):
     killing = REFUSING.replace("0x50000 | errno.EPERM", "0x80000000")  # SECCOMP_RET_KILL_PROCESS
     cell = Cell(tmp_path, 1, limits={"io_uring": False})
-    cell._launch = lambda command, **options: subprocess.Popen([sys.executable, "-c", killing, *command], **options)
+    cell.launch = lambda command, **options: subprocess.Popen([sys.executable, "-c", killing, *command], **options)
     with cell, ExitStack() as stack:
         links = greeted(stack, lambda: Connection(cell.ports[1]), 9)
         assert burst(cell, links, b"INCR", b"k#") == ([b":1"] * 9, 0)

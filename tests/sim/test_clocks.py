@@ -80,10 +80,10 @@ def after_a_start_with_a_slow_clock(seed: int) -> str | None:
     _, slow, right, absent = world.nodes
     for node in slow, right, absent:
         world.at(1_500_000, node.crash)
-    world.at(2_000_000, slow._clock.set_wall, -86_400_000)
+    world.at(2_000_000, slow.clock.set_wall, -86_400_000)
     for node in slow, right:
         world.at(4_500_000, node.start)
-    world.at(6_000_000, slow._clock.set_wall, 0)
+    world.at(6_000_000, slow.clock.set_wall, 0)
     return world.run().violation
 
 

@@ -116,8 +116,8 @@ def test_what_only_a_minoritys_clocks_say_does_not_count(offsets: tuple[int, ...
 def test_a_clock_was_once_as_wrong_as_it_ever_was() -> None:
     world = calm_world()
     for node in world.nodes[1:3]:
-        node._clock.set_wall(DAY_MS)
-        node._clock.set_wall(-5)
+        node.clock.set_wall(DAY_MS)
+        node.clock.set_wall(-5)
     assert world._clocks().ahead_ms == DAY_MS
     assert world._clocks().behind_ms == 5 + 1000  # a master may go on with a copied clock, which lags
 
@@ -157,4 +157,4 @@ def test_settings_change_at_starts_and_only_then() -> None:
 
 def test_slow_replicas_are_slow_all_the_time() -> None:
     world = calm_world(slow=(1, 10, 1), turn_us=(10, 20))
-    assert [node._turns.turn_us for node in world.nodes[1:]] == [(10, 20), (100, 200), (10, 20)]
+    assert [node.turns.turn_us for node in world.nodes[1:]] == [(10, 20), (100, 200), (10, 20)]

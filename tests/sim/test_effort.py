@@ -15,9 +15,9 @@ MOST = 100_000
 def test_feeds_may_not_use_the_budgets_of_the_queues():
     effort = Effort(1, MOST)
     effort.feed(10)
-    effort._end_feeds(MOST, 0)
+    effort.end_feeds(MOST, 0)
     with pytest.raises(Violation, match="the feeds of a turn of replica 1"):
-        effort._end_feeds(2 * MOST, 0)
+        effort.end_feeds(2 * MOST, 0)
     assert effort.end_turn(2 * MOST, 0)
 
 
@@ -38,4 +38,4 @@ def test_a_blocking_request_may_begin_at_the_end_of_the_budget(core):
     assert total - before > len(data) + WORK_TRY + WORK_TAP + heaviest
     effort = Effort(1, 0)
     effort.feed(len(data))
-    effort._end_feeds(total - before, heaviest)
+    effort.end_feeds(total - before, heaviest)

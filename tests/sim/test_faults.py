@@ -80,7 +80,7 @@ def refusing(
     node = world.nodes[2]
 
     def refuse(*_: object) -> None:
-        node._place.told = told
+        node.place.told = told
         raise DataDirError("a planted refusal")
 
     def damage() -> None:

@@ -91,7 +91,7 @@ def test_a_master_without_a_lease_shows_a_tool_no_map(monkeypatch):
         cell.network.block(both_ways(master, [node for node in cell.nodes[1:] if node is not master]))
         while master.replica.status()["lease_us_left"]:
             await cells.think(cells.random, 0.001)
-        send, address = partial(cells.send, None), master._place.address.client
+        send, address = partial(cells.send, None), master.place.address.client
         try:
             answers.append(await calls.ask(send, address, "", calls.Look(cell.cell_id), calls.View, 1.0))
         except Refusal as refusal:

@@ -6,7 +6,7 @@ import pytest
 
 from fastpaxos_live.cli.application import run
 from fastpaxos_live.ops.setup.authority import LOCAL_HOSTS
-from fastpaxos_live.server.tls.certificates import _hosts_in
+from fastpaxos_live.server.tls.certificates import hosts_in
 
 
 @pytest.fixture(autouse=True)
@@ -21,7 +21,7 @@ def test_a_renewal_keeps_the_hosts():
         ("a=new --drop-hosts", 0, "new"), ("a --drop-hosts", 2, "new"), ("a d", 2, "new"), ("a=db1 b", 2, "new"),
     ):
         assert run(["cert", "tls", "--renew", *words.split()]) == code
-        assert sorted(_hosts_in(Path("tls/replica-a.crt"))) == sorted([*hosts.split(), *LOCAL_HOSTS])
+        assert sorted(hosts_in(Path("tls/replica-a.crt"))) == sorted([*hosts.split(), *LOCAL_HOSTS])
 
 
 def test_the_copies_for_the_machines_follow(capsys):

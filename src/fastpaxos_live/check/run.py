@@ -15,7 +15,7 @@ from ..spec import CONNECTION
 from .chart import chart
 from .connection import Exploration
 from .moves import Exploration as MoveExploration
-from .scopes import _OF_CLUSTERS, ONE_CONNECTION, Scope
+from .scopes import OF_CLUSTERS, ONE_CONNECTION, Scope
 
 SECONDS_MAX = 3600.0
 
@@ -46,7 +46,7 @@ def explore(scope: Scope, seconds: float = SECONDS_MAX, mutant: int = 0, forget:
     """Explore one scope in this process. `mutant` is a position in mutants.scopes.MUTANTS, from 1, or 0 for none."""
     if scope == ONE_CONNECTION:
         return explore_connection(compile_files(CONNECTION), seconds)
-    if scope in _OF_CLUSTERS:
+    if scope in OF_CLUSTERS:
         return _explore_moves(scope, seconds)
     module: Any = import_module("..mutants._explore" if mutant else "._explore", __package__)
     explorer = module.Explorer({**scope.limits, "mutant": mutant, "sweep": int(forget)})

@@ -116,7 +116,7 @@ ONE_CONNECTION = Scope(
     "one connection", "three requests of any kind, two batches in flight, three masters one after the other", {}
 )
 
-_OF_CLUSTERS = (
+OF_CLUSTERS = (
     Scope("moves", "a slot moves five times between two cells, with two writes",
           {"cells": 2, "moves": 5, "writes": 2, "restores": 0}),
     Scope("moves among three", "three moves, which may overlap", {"cells": 3, "moves": 3, "writes": 1, "restores": 0}),
@@ -344,7 +344,7 @@ SCOPES = (
          "reads": 1, **TIME, "opening": _TWO_TICKS, "steps": 13}, bounded=True,
     ),
     ONE_CONNECTION,
-    *_OF_CLUSTERS,
+    *OF_CLUSTERS,
 )  # fmt: skip
 
 # Here clocks may drift further than the leases allow for: the check must find the stale read.

@@ -28,9 +28,9 @@ from ..ops.remote.query import taking_old_cells
 from ..ops.remote.tunnel import through
 from ..text import STANDARD, InputError
 from ..text.addresses import parse_url
-from ..text.passwords import PASSWORD, REQUIREPASS, USER, _is_quoted
+from ..text.passwords import PASSWORD, REQUIREPASS, USER, is_quoted
 from ..text.tls import CA, CA_FILE, CERT_FILE, KEY_FILE, TLS_DIR
-from .serve_early import _at_home, _cell_file
+from .serve_early import at_home, cell_file
 
 _PASSWORD_FILE = f"{PASSWORD}_FILE"
 _HOST = re.compile(r"(?![0-9]+\Z)\w[\w.-]*|\[[0-9A-Fa-f:]+\]")
@@ -74,13 +74,13 @@ def reach(address: str, config: Path | None, password_file: Path | None, tls_dir
 
 
 def _read_config(path: Path | None) -> tuple[Path | None, dict[str, Any] | None]:
-    config = _cell_file(path)
+    config = cell_file(path)
     if config and (first := next(filter(os.path.exists, (config / "cell-1.toml", config / "cell-1")), None)):
         raise InputError(f"{config} is the directory of a cluster: give --config one cell, such as {first}")
     return config, read_tables(config) if config else None
 
 
-def _with_access(name: str, command: Callable[..., None]) -> Callable[..., None]:
+def with_access(name: str, command: Callable[..., None]) -> Callable[..., None]:
     """Return the command with these options. One that it has already keeps its meaning."""
     own = signature(command).parameters
     place = {"export": "source", "compare": "second"}.get(name, "address")
@@ -110,7 +110,7 @@ def _with_access(name: str, command: Callable[..., None]) -> Callable[..., None]
                 with through(_gateways(name, given, place)):
                     return command(**given)
             except CommandFailed as error:
-                if re.search("wrong user or password|401 Unauth", str(error)) and _is_quoted(
+                if re.search("wrong user or password|401 Unauth", str(error)) and is_quoted(
                         Login.of_environment().password):
                     raise CommandFailed(f"{error}; the quotes around the password count as a part of it") from None
                 if config is None and re.search("it needs (a password|TLS)", str(error)):
@@ -188,14 +188,14 @@ def _socket_in(text: str) -> str:
     return text if os.path.exists(text) and stat.S_ISSOCK(os.stat(text).st_mode) else ""
 
 
-def _is_file(text: str) -> bool:
+def is_file(text: str) -> bool:
     """Return whether an argument that may be an address names a file or a directory."""
     return text == STANDARD or os.path.exists(text)
 
 
 def _is_stored(text: str) -> bool:
     """Return whether an argument that may be an address names a backup, a directory or an archive."""
-    return _is_file(text) and not _socket_in(text) or "://" in text and _is_archive(text)
+    return is_file(text) and not _socket_in(text) or "://" in text and _is_archive(text)
 
 
 def _only_looks(name: str, given: Mapping[str, Any]) -> bool:
@@ -248,12 +248,12 @@ def _login_of(
 
     found: dict[str, str] = {}
     passwords = (USER, PASSWORD, _PASSWORD_FILE, REQUIREPASS, f"{REQUIREPASS}_FILE")
-    if file := _at_home(password_file) or configured("requirepass_file", "file", *passwords):
+    if file := at_home(password_file) or configured("requirepass_file", "file", *passwords):
         if not os.path.exists(file):  # its name may be the password itself
             source = "--password-file" if password_file else f"{config}: [cell] requirepass_file"
             raise InputError(f"{source} names no file that this user can reach")
         found |= {PASSWORD: "", _PASSWORD_FILE: str(file)}
-    if directory := _at_home(tls_dir) or configured("tls_dir", "directory", CA_FILE, TLS_DIR):
+    if directory := at_home(tls_dir) or configured("tls_dir", "directory", CA_FILE, TLS_DIR):
         if os.path.isfile(directory):
             raise InputError(f"{directory} is a file: --tls-dir names the directory that has {CA}")
         found[CA_FILE] = str(directory / CA)
@@ -278,7 +278,7 @@ def _variables(values: Mapping[str, str]) -> Iterator[None]:
                 os.environ[name] = value
 
 
-def _program() -> str:
+def program() -> str:
     """Return how a printed command begins, so that it reaches the cell as this one has. It never has a password."""
     values = {name: os.environ.get(name, "").strip() for name in (USER, _PASSWORD_FILE, CA_FILE, CERT_FILE, KEY_FILE)}
     lasting = {name: value for name, value in values.items() if value and (name == USER or os.path.isfile(value))}

@@ -68,9 +68,9 @@ def application(args: list[str]) -> typer.Typer:
         names = vars(import_module(f".{module}", __package__))
         function = names[module]
         if name in _TOOLS:
-            from .access import _with_access  # late: `serve` must start without redis-py
+            from .access import with_access  # late: `serve` must start without redis-py
 
-            function = _with_access(name, function)
+            function = with_access(name, function)
         examples = "\n".join(f"{name} {arguments}".strip() for arguments in EXAMPLES.get(name, ()))
         app.command(name, cls=WithExamples, epilog=examples, context_settings=names.get("CONTEXT"))(function)
     return app

@@ -14,7 +14,7 @@ from ..config.settings import NAME
 from ..ops.errors import CommandFailed
 from ..ops.setup.authority import CA_DAYS, CA_KEY, DAYS, for_client, for_replica, new_authority, read_authority
 from ..ops.setup.copies import with_copies
-from ..server.tls.certificates import _hosts_in
+from ..server.tls.certificates import hosts_in
 from ..text import InputError, escape, quoted
 from ..text.hosts import parse_endpoint, split_list
 from ..text.tls import CA
@@ -83,12 +83,12 @@ def _renewed(directory: Path, words: list[str]) -> dict[str, list[str]]:
         for host in hosts:
             if host != name and host in words and _hosts_of(directory, host):
                 raise InputError(f"put {host} first to renew that replica, or write {name}={host} if it is a host")
-        hosts += _hosts_in(directory / f"replica-{name}.crt")
+        hosts += hosts_in(directory / f"replica-{name}.crt")
     return found
 
 
 def _hosts_of(directory: Path, name: str) -> set[str]:
-    return {host.lower() for host in _hosts_in(directory / f"replica-{name}.crt")}
+    return {host.lower() for host in hosts_in(directory / f"replica-{name}.crt")}
 
 
 def checked(name: str) -> str:

@@ -84,8 +84,8 @@ def compare(
         gaps = _gaps(places, one_node, require_compatible)
         tallies = [
             Tally(
-                BULK_BYTES_MAX, selection=each, _extras=Extras(None if no_functions else {}),
-                _databases=math.inf, takes_far_expiry=True)
+                BULK_BYTES_MAX, selection=each, extras=Extras(None if no_functions else {}),
+                databases=math.inf, takes_far_expiry=True)
             for each in (selection, selection.at_target())]
         sources = [keys_at(place, tally, database, one_node) for place, tally in zip(places, tallies, strict=True)]
         try:

@@ -20,7 +20,7 @@ from ..ops.files import ReadFile, file_name, read
 from ..ops.migrate.entries import Format, lines_of
 from ..ops.migrate.export import keys_of
 from ..ops.remote.query import answering
-from ..server.rdb.file import Unportable, _rdb_of_all
+from ..server.rdb.file import Unportable, rdb_of_all
 from ..text import STANDARD, InputError, escape
 from .output.privacy import make_output_private
 from .places import Part, Until, as_backup
@@ -109,7 +109,7 @@ def _write_all(paths: list[Path], format: _Output, for_older: bool) -> None:
 def _print(files: list[ReadFile], format: Format | _Output, for_older: bool) -> None:
     if format in _DUMPS:
         try:
-            parts = _rdb_of_all(files, for_valkey=format == _Output.RDB_VALKEY, for_older=for_older, warn=feedback.warn)
+            parts = rdb_of_all(files, for_valkey=format == _Output.RDB_VALKEY, for_older=for_older, warn=feedback.warn)
             sys.stdout.buffer.writelines(parts)
         except Unportable as error:
             raise CommandFailed(str(error)) from None

@@ -14,7 +14,7 @@ import tomli_w
 import typer
 
 from ..config.cell import ConfigError, parse_config
-from ..config.layout import _NUMBER, Place, parse_places, places_of_cells
+from ..config.layout import NUMBER, Place, parse_places, places_of_cells
 from ..ops.errors import CommandFailed
 from ..ops.local.cell import (
     CONFIG,
@@ -278,6 +278,6 @@ def _init_cluster(
 def _data_in_cluster(place: Place, places: list[Place], data: str | None, number: int) -> str:
     if data is None:
         return f"data-{number}-{place.name}"
-    if _NUMBER in data or not data.strip():
-        return data_of(place, places, data.replace(_NUMBER, str(number)))
+    if NUMBER in data or not data.strip():
+        return data_of(place, places, data.replace(NUMBER, str(number)))
     return data_of(place, places, os.path.join(data, f"cell-{number}"))

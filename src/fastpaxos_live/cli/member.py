@@ -33,7 +33,7 @@ from ..ops.members.requests import PATIENCE_S, Remote, View
 from ..ops.remote.query import ADDRESS_HELP
 from ..text import Address, InputError, escape, hide_passwords, parse_address, quoted
 from ..text.hosts import parse_endpoint, split_list
-from .access import _is_file, _program
+from .access import is_file, program
 from .choices import seconds_option
 from .output.terminal import output
 
@@ -118,7 +118,7 @@ def _list(source: str, config: Path | None, *, as_toml: bool, as_json: bool, dry
     from ..ops.members.recorded import stored_view, toml_of  # late: a change needs none of its imports
     from .places import backup_in, file_or_url, is_archive
 
-    if _is_file(source) or is_archive(source):
+    if is_file(source) or is_archive(source):
         with backup_in(file_or_url(source)) as path:
             view = stored_view(path)
     elif "/" in source and "://" not in source:
@@ -217,7 +217,7 @@ def next_steps(before: View, after: View) -> list[str]:
     steps = join_steps(after, [row for row in waiting if not row["connected"]])
     if waiting:
         names = " ".join(row["name"] for row in waiting)
-        step = f"to let learners vote, run `{_program()} member promote {client_of(after)} {names}`"
+        step = f"to let learners vote, run `{program()} member promote {client_of(after)} {names}`"
         even = f"with {names} the voters would be an even number: add another learner, or use `member replace`"
         steps.append(step if len(new) % 2 else even)
     steps += [
@@ -237,7 +237,7 @@ def next_steps(before: View, after: View) -> list[str]:
         for row in after["members"] if row["name"] in moved and after["has_tls"]
     ]  # fmt: skip
     if old != new:
-        steps.append(f"check the cell with `{_program()} status --wait 1m {client_of(after)}`")
+        steps.append(f"check the cell with `{program()} status --wait 1m {client_of(after)}`")
     return steps
 
 

@@ -12,7 +12,7 @@ from ..disk.tools.survey import FoundLog
 from ..ops.backup.directories import IN_USE, identity_of
 from ..ops.backup.recover import describe, recover_directory
 from ..text import escape
-from .serve_early import _cell_file
+from .serve_early import cell_file
 
 
 def recover(
@@ -33,7 +33,7 @@ def recover(
     identity = None
     if config is not None or name is not None:  # the variables alone must not tie DIR to a replica: it may be any
         config, name = named_replica(config, name)
-        config = _cell_file(config)
+        config = cell_file(config)
         if name is None or config is None and REPLICAS not in variables():
             raise typer.BadParameter("--config and --name go together")
         cell = load_settings(config, name)

@@ -37,7 +37,7 @@ from ..ops.words import time_text
 from ..peers.lineage import RANDOM_BITS
 from ..text import STANDARD, escape
 from .places import Until, archive_in, file_or_url, moment_in
-from .serve_early import _cell_file
+from .serve_early import cell_file
 
 GENERATION_MAX = 1 << 46
 _NEEDS_REPAIR = (
@@ -119,7 +119,7 @@ def _destination(
     if data is not None and config is None and name is None:
         return Destination.in_directory(data, replicas, port), None
     config, name = named_replica(config, name)
-    config = _cell_file(config)
+    config = cell_file(config)
     if data is not None or name is None:
         raise typer.BadParameter("give either --data, or --config and --name")
     cell = load_settings(config, name)

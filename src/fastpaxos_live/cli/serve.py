@@ -27,9 +27,9 @@ from ..peers.seats import Membership
 from ..server import restart as restarts
 from ..server.restart import Restart
 from ..text import escape
-from ..text.passwords import _is_quoted
+from ..text.passwords import is_quoted
 from .choices import Core, LogFormat, LogLevel
-from .serve_early import LOG_FORMAT, _cell_file
+from .serve_early import LOG_FORMAT, cell_file
 
 T = TypeVar("T")
 
@@ -62,7 +62,7 @@ def serve(
     config: Annotated[
         Path | None,
         typer.Option(
-            envvar=CONFIG, callback=_cell_file,
+            envvar=CONFIG, callback=cell_file,
             help="The cell's configuration file, the same for all replicas. Without one, variables describe the cell.",
         ),
     ] = None,
@@ -158,7 +158,7 @@ def _warn_of_slips(cell: CellConfig) -> None:
     if cell.password_file is not None and os.path.isfile(cell.password_file):  # a pipe can't be read twice
         with suppress(ConfigError):  # the start reports it
             password = read_password(cell)
-    if _is_quoted(password):
+    if is_quoted(password):
         warn("the quotes around the password count as a part of it, so clients must send them, too")
 
 

@@ -22,12 +22,12 @@ def begin(args: list[str]) -> None:
         stderr_as_json()
 
 
-def _cell_file(path: Path | None) -> Path | None:
+def cell_file(path: Path | None) -> Path | None:
     # The directory that `init` wrote stands for its file.
-    path = _at_home(path)
+    path = at_home(path)
     return path / "cell.toml" if path is not None and os.path.isfile(path / "cell.toml") else path
 
 
-def _at_home(path: Path | None) -> Path | None:
+def at_home(path: Path | None) -> Path | None:
     # A shell leaves the tilde in `--option=~/file`.
     return path if path is None or os.path.lexists(path) else Path(os.path.expanduser(path))

@@ -252,7 +252,7 @@ def _findings_of_cells(cells: Sequence[Supervisor], reports: Sequence[dict[str, 
 
 def _show_cluster(cells: Sequence[Supervisor], reports: Sequence[dict[str, Any]], screen: Live | None) -> None:
     readings = [Reading(cell_id_text(one.cell.id), one.cell.name, one.members, one.infos) for one in cells]
-    cluster = overview(readings, cells[0].asker._login, report, has_details=False)
+    cluster = overview(readings, cells[0].asker.login, report, has_details=False)
     findings = _findings_of_cells(cells, reports) + [
         cause for cause in cluster["causes"]
         if cause["kind"] not in ("cell_no_master", "cell_unreachable")]  # the cells' own findings tell that

@@ -54,14 +54,14 @@ class Following:
 
     response_callbacks: Any
     _assigned: Any = None
-    _used: Any = None
+    used: Any = None
 
     def __init__(
         self, *addresses: str | int, retry_timeout: float = 30.0, patience: float | None = None, **options: Any
     ) -> None:
         given, self._options = resolve(addresses, options)
-        self._replicas = Replicas(self, self._options)
-        self._seed = Seed(self._replicas, given, retry_timeout if patience is None else patience)
+        self.replicas = Replicas(self, self._options)
+        self._seed = Seed(self.replicas, given, retry_timeout if patience is None else patience)
         self._places: dict[Any, Any] = {}  # see `_places_of`
         base: Any = super()
         base.__init__(connection_pool=self.connection_pool)
@@ -78,7 +78,7 @@ class Following:
     @property
     def connection_pool(self) -> Any:
         """The pool of plain connections to the replica that is in use."""
-        return self._replicas.of(self._seed.router.near.address, Use.PLAIN).connection_pool
+        return self.replicas.of(self._seed.router.near.address, Use.PLAIN).connection_pool
 
     @connection_pool.setter
     def connection_pool(self, pool: Any) -> None:
@@ -89,9 +89,9 @@ class Following:
         """The connection that a `client()` has used last. One that is assigned gets all commands, as in redis-py."""
         if self._assigned or not self._options.get("single_connection_client"):
             return self._assigned
-        if self._used is None and isinstance(self, redis.Redis):  # redis-py has one from the start
+        if self.used is None and isinstance(self, redis.Redis):  # redis-py has one from the start
             self.execute_command("HELLO")
-        return self._used
+        return self.used
 
     @connection.setter
     def connection(self, connection: Any) -> None:
@@ -110,13 +110,13 @@ class Following:
 
     def pubsub(self, **options: Any) -> Any:
         """Return redis-py's subscriber. If its replica dies, it subscribes at another one."""
-        return self._replicas.of_subscribers(self._seed.given, self._seed.retry_s).pubsub(**options)
+        return self.replicas.of_subscribers(self._seed.given, self._seed.retry_s).pubsub(**options)
 
     def _places_of(self, user: object, kind: type) -> Any:
         # Returns the semaphore for requests under way. One without a connection would only hold a session. The user is
         # a process, since a child has none of its parent's requests, or an event loop, which its semaphore is bound to.
         if user not in self._places:
-            count = 1 if self._options.get("single_connection_client") else self._replicas.options["max_connections"]
+            count = 1 if self._options.get("single_connection_client") else self.replicas.options["max_connections"]
             return self._places.setdefault(user, kind(count))
         return self._places[user]
 
@@ -131,15 +131,15 @@ class Client(Following, redis.Redis):
     name of `retry_timeout`.
     """
 
-    _run = staticmethod(run)
+    run = staticmethod(run)
 
     def execute_command(self, *args: Any, **options: Any) -> Any:
         """Execute a command, and return its parsed reply."""
         if self._assigned:
             return super().execute_command(*args, **options)
-        return self._run_in_turn(self._seed.asked(args, options, self._seed.deadline()))
+        return self.run_in_turn(self._seed.asked(args, options, self._seed.deadline()))
 
-    def _run_in_turn(self, steps: Steps[Any]) -> Any:
+    def run_in_turn(self, steps: Steps[Any]) -> Any:
         places = self._places_of(os.getpid(), Places)
         if not places.acquire(self._seed.retry_s):
             raise redis.ConnectionError(POOL_FULL)
@@ -151,7 +151,7 @@ class Client(Following, redis.Redis):
     def watch(self, pattern: str | bytes = "*", *, cursor: str | bytes | None = None) -> Watch:  # type: ignore[override]
         """Return the changes of the keys that match, from this call on, or after `cursor`."""
         begins = self.execute_command("FPL.CURSOR") if cursor is None else cursor
-        timeout = self._replicas.options["socket_timeout"]
+        timeout = self.replicas.options["socket_timeout"]
         return Watch(lambda args: run(self._seed.changes(args)), pattern, begins, timeout)
 
     def pipeline(self, transaction: bool = True, shard_hint: Any = None) -> Pipeline:
@@ -163,13 +163,13 @@ class Client(Following, redis.Redis):
         for cell in self._seed.router.cells():
             with suppress(redis.RedisError):
                 cell.ending().execute(raise_on_error=False)
-        for replica in [*self._replicas.made.values()]:
+        for replica in [*self.replicas.made.values()]:
             replica.close()
 
     def __del__(self) -> None:
         """Close the connections only: garbage collection must not wait for a network."""
         with suppress(Exception):  # e.g. if the constructor has failed
-            for replica in self._replicas.made.values():
+            for replica in self.replicas.made.values():
                 replica.auto_close_connection_pool = False  # a subscriber may outlive its client
                 replica.connection_pool.disconnect(inuse_connections=False)
 
@@ -177,15 +177,15 @@ class Client(Following, redis.Redis):
 class AsyncClient(Following, redis.asyncio.Redis):  # type: ignore[misc]  # redis-py contradicts itself
     """The same as `Client` for asyncio."""
 
-    _run = staticmethod(run_async)
+    run = staticmethod(run_async)
 
     async def execute_command(self, *args: Any, **options: Any) -> Any:
         """Execute a command, and return its parsed reply."""
         if self._assigned:
             return await super().execute_command(*args, **options)
-        return await self._run_in_turn(self._seed.asked(args, options, self._seed.deadline()))
+        return await self.run_in_turn(self._seed.asked(args, options, self._seed.deadline()))
 
-    async def _run_in_turn(self, steps: Steps[Any]) -> Any:
+    async def run_in_turn(self, steps: Steps[Any]) -> Any:
         places = self._places_of(asyncio.get_running_loop(), asyncio.Semaphore)
         try:
             async with asyncio.timeout(self._seed.retry_s if places.locked() else None):
@@ -202,7 +202,7 @@ class AsyncClient(Following, redis.asyncio.Redis):  # type: ignore[misc]  # redi
     ) -> AsyncWatch:
         """Return the changes of the keys that match, from this call on, or after `cursor`."""
         begins = await self.execute_command("FPL.CURSOR") if cursor is None else cursor
-        timeout = self._replicas.options["socket_timeout"]
+        timeout = self.replicas.options["socket_timeout"]
         return AsyncWatch(lambda args: run_async(self._seed.changes(args)), pattern, begins, timeout)
 
     def pipeline(self, transaction: bool = True, shard_hint: Any = None) -> AsyncPipeline:
@@ -214,7 +214,7 @@ class AsyncClient(Following, redis.asyncio.Redis):  # type: ignore[misc]  # redi
         for cell in self._seed.router.cells():
             with suppress(redis.RedisError):
                 await cell.ending().execute(raise_on_error=False)
-        for replica in [*self._replicas.made.values()]:
+        for replica in [*self.replicas.made.values()]:
             await replica.aclose()
         self._places.clear()  # or it would keep each loop that has used it
 
@@ -222,6 +222,6 @@ class AsyncClient(Following, redis.asyncio.Redis):  # type: ignore[misc]  # redi
         """Close the idle connections, as far as that is possible without waiting."""
         with suppress(Exception):  # e.g. if the constructor has failed, or the loop is closed
             if asyncio.get_running_loop() in self._places:  # no other thread may touch them
-                for replica in self._replicas.made.values():
+                for replica in self.replicas.made.values():
                     for connection in replica.connection_pool._available_connections:
                         connection._close()

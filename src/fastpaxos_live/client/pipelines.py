@@ -71,7 +71,7 @@ class _Pipelining:
 
     def __init__(self, client: Any, transaction: bool = True, shard_hint: Any = None) -> None:
         self._plain.__init__(self, client.connection_pool, client.response_callbacks, transaction, shard_hint)
-        self._client, self._seed, self._state = client, client._seed, client._replicas.state
+        self._client, self._seed, self._state = client, client._seed, client.replicas.state
         self._is_atomic = transaction
 
     def annotate_exception(self, exception: Any, number: int, command: Any) -> None:
@@ -91,7 +91,7 @@ class _Pipelining:
         return reply
 
     def _calling(self, steps: Any, *args: Any) -> Any:
-        return lambda replica: self._client._run(steps(replica.connection_pool, *args))
+        return lambda replica: self._client.run(steps(replica.connection_pool, *args))
 
     def _move(self, pool: Any) -> Steps[None]:
         # Gives back the connection of an earlier attempt.
@@ -249,14 +249,14 @@ class Pipeline(_Pipelining, redis.client.Pipeline):
 
     def immediate_execute_command(self, *args: Any, **options: Any) -> Any:
         """Execute WATCH, or a command between that and `multi`."""
-        return self._client._run_in_turn(self._immediate(args, options))
+        return self._client.run_in_turn(self._immediate(args, options))
 
     def execute(self, raise_on_error: bool = True) -> list[Any]:
         """Execute the commands, and return their results."""
         stack = self.command_stack
         steps = self._executed(stack, raise_on_error)
         try:
-            results = self._client._run_in_turn(steps) if stack or self.watching else []
+            results = self._client.run_in_turn(steps) if stack or self.watching else []
         finally:
             self.reset()
         return self._parsed(stack, results, raise_on_error)
@@ -269,14 +269,14 @@ class AsyncPipeline(_Pipelining, redis.asyncio.client.Pipeline):  # type: ignore
 
     async def immediate_execute_command(self, *args: Any, **options: Any) -> Any:
         """Execute WATCH, or a command between that and `multi`."""
-        return await self._client._run_in_turn(self._immediate(args, options))
+        return await self._client.run_in_turn(self._immediate(args, options))
 
     async def execute(self, raise_on_error: bool = True) -> list[Any]:
         """Execute the commands, and return their results."""
         stack = self.command_stack
         steps = self._executed(stack, raise_on_error)
         try:
-            results = await self._client._run_in_turn(steps) if stack or self.watching else []
+            results = await self._client.run_in_turn(steps) if stack or self.watching else []
         finally:
             await self.reset()
         return [await one if isawaitable(one) else one for one in self._parsed(stack, results, raise_on_error)]

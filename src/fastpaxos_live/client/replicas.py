@@ -75,7 +75,7 @@ _UNIX_CONNECTIONS = redis.UnixDomainSocketConnection, redis.asyncio.UnixDomainSo
 
 def _parse(client: Any, connection: Any, name: Any, /, inner: Any = "", extra_s: float = 0.0, **options: Any) -> Any:
     # The client reads each reply with its own callbacks. `inner` names the command within the request of a session.
-    client()._used = connection
+    client().used = connection
     if not extra_s:
         return client().parse_response(connection, inner or name, **options)
     with longer_timeout(connection, extra_s):
@@ -85,7 +85,7 @@ def _parse(client: Any, connection: Any, name: Any, /, inner: Any = "", extra_s:
 async def _parse_async(
     client: Any, connection: Any, name: Any, /, inner: Any = "", extra_s: float = 0.0, **options: Any
 ) -> Any:
-    client()._used = connection
+    client().used = connection
     if not extra_s:
         return await client().parse_response(connection, inner or name, **options)
     with longer_timeout(connection, extra_s):

@@ -235,7 +235,7 @@ def _records_end(value: bytes) -> int:
     return len(value) - FOUNDING_BYTES * has_founding
 
 
-def _members_founding(value: bytes) -> int:
+def members_founding(value: bytes) -> int:
     """Return the founding that a members entry states, or 0."""
     return int.from_bytes(value[_records_end(value) :], "little")
 

@@ -84,7 +84,7 @@ def unpack(payload: bytes, size_max: int) -> tuple[int, bytes]:
     if payload[0] != RDB_STRING:
         return MISTAKE_DATA, b""
     if payload[1] >> 6 != RDB_ENCODED:
-        length, at = _length(payload, 1)
+        length, at = length_at(payload, 1)
         # As in Redis, the value may extend into the version and the checksum.
         return (0, payload[at : at + length]) if length <= len(payload) - at else (MISTAKE_DATA, b"")
     kind = payload[1] & 63
@@ -95,7 +95,7 @@ def unpack(payload: bytes, size_max: int) -> tuple[int, bytes]:
     return 0, b"%d" % int.from_bytes(payload[2 : 2 + (1 << kind)], "little", signed=True)
 
 
-def _length(payload: bytes, at: int) -> tuple[int, int]:
+def length_at(payload: bytes, at: int) -> tuple[int, int]:
     """Return the length at that place, and where the payload goes on."""
     first = payload[at] if at < len(payload) else 0xFF
     kind = first >> 6
@@ -110,8 +110,8 @@ def _length(payload: bytes, at: int) -> tuple[int, int]:
 
 
 def _unpack_lzf(payload: bytes, size_max: int) -> tuple[int, bytes]:
-    packed, at = _length(payload, 2)
-    size, at = _length(payload, at)
+    packed, at = length_at(payload, 2)
+    size, at = length_at(payload, at)
     if packed > len(payload) - at or size > BULK_BYTES_MAX:
         return MISTAKE_DATA, b""
     if size > size_max:

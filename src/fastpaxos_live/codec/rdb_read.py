@@ -14,7 +14,7 @@ from .score import parse_score
 RDB_LIST, RDB_SET, RDB_TEXT_ZSET, RDB_HASH, RDB_ZSET = range(1, 6)
 RDB_QUICKLIST, RDB_QUICKLIST_2 = 14, 18
 RDB_STREAM_2, RDB_STREAM_3 = 19, 21
-_RDB_TIMED_HASH = 24  # 25 is packed. 22 and 23 are the same without the earliest deadline
+RDB_TIMED_HASH = 24  # 25 is packed. 22 and 23 are the same without the earliest deadline
 RDB_ARRAY = 28
 RDB_OF_MODULES = 6, 7, 243  # a value, or notes before one
 RDB_PLAIN_NODE, RDB_PACKED_NODE = 1, 2
@@ -118,9 +118,9 @@ class ValueReader(ABC):
             else:
                 yield self.string(), self.string() if kind == RDB_HASH else self._score(kind)
 
-    def _timed_fields(self, kind: int, is_valkey: bool) -> Iterator[Item]:
+    def timed_fields(self, kind: int, is_valkey: bool) -> Iterator[Item]:
         """Yield the items of a hash with an encoding that `has_expiring_fields`."""
-        first = min(self.signed(8) & ID_HALF, FIELD_DEADLINE_MAX) if kind >= _RDB_TIMED_HASH else 1
+        first = min(self.signed(8) & ID_HALF, FIELD_DEADLINE_MAX) if kind >= RDB_TIMED_HASH else 1
         if kind & 1:
             elements = of_listpack(self.string())
             for field in elements:

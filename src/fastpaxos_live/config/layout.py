@@ -17,7 +17,7 @@ ADMIN_OFFSET = 2000  # and to that for admin HTTP
 PORT_MAX = 65_535 - ADMIN_OFFSET
 LOCAL_DATA = Path("fastpaxos-data")  # the directory of `up`, by default
 LOCAL_ADDRESSES = ",".join(f"127.0.0.1:{PORT + at}" for at in range(3))  # and its client addresses
-_NUMBER = "{cell}"  # stands for the number of each cell of a cluster
+NUMBER = "{cell}"  # stands for the number of each cell of a cluster
 
 
 class Place(NamedTuple):
@@ -76,7 +76,7 @@ def places_of_cells(text: str, cells: int) -> list[list[Place]]:
     found: list[list[Place]] = []
     taken: set[tuple[str, int]] = set()
     for number in range(1, cells + 1):
-        places = parse_places(text.replace(_NUMBER, str(number)))
+        places = parse_places(text.replace(NUMBER, str(number)))
         wanted = [(place.machine, port) for place in places for port in _ports(place.port)]
         shift = next(n for n in count() if taken.isdisjoint((machine, port + n) for machine, port in wanted))
         if (highest := max(place.port for place in places) + shift) > PORT_MAX:

@@ -22,7 +22,7 @@ from ..spec.formats import FIRST_GENERATION, HEADER_BYTES
 from ..spec.levels import LEVEL_CRASHES, LEVEL_LOG_END, LEVEL_MAX, LEVEL_ORIGINS
 from ..spec.limits import GROUP_ALIGN, MEMBER_TEXT_BYTES_MAX, REPLICAS_MAX, SEGMENT_BYTES
 from .compaction import U64, Beginning
-from .files import ARRIVING, EXHAUSTED, TRANSIENT, UNFINISHED, Directory, File, LostState, _OneLine
+from .files import ARRIVING, EXHAUSTED, TRANSIENT, UNFINISHED, Directory, File, LostState, OneLine
 from .names import (
     FAULTS,
     JOINED,
@@ -61,7 +61,7 @@ FORMAT = 4
 _RESERVE_BYTES = 4096 + 2 * REPLICAS_MAX * MEMBER_TEXT_BYTES_MAX  # the texts of all members are there as hex digits
 RUNS_MAX = 8  # process runs that meta.json remembers
 
-class DataDirError(_OneLine):
+class DataDirError(OneLine):
     """The directory can't be used; the text is one line for the operator."""
 
 class NoSpaceToStart(DataDirError):
@@ -770,7 +770,7 @@ def write_fields(directory: Directory, name: str, fields: dict[str, Any]) -> Non
     """Replace a file of JSON in a locked directory, atomically and durably. Raises OSError."""
     _write_file(directory, name, _sealed(fields))
 
-def _write_members(
+def write_members(
     directory: Directory, meta: Meta, founders: int, lines: Mapping[str, str], former: Sequence[str], configured: str
 ) -> None:
     write_fields(directory, MEMBERS, _members_fields(meta, founders, lines, former, configured))

@@ -16,14 +16,14 @@ ARRIVING = ".part"  # suffix of another replica's snapshot while it is received;
 TRANSIENT = frozenset({ENOMEM, EMFILE, ENFILE, EINTR, EAGAIN})  # a read may succeed later; after other errors not
 
 
-class _OneLine(Exception):
+class OneLine(Exception):
     """An error whose text is one line, even if it quotes a damaged file."""
 
     def __str__(self) -> str:
         return " ".join(super().__str__().splitlines())
 
 
-class LostState(_OneLine):
+class LostState(OneLine):
     """A replica's disk has lost something, or may have: its promises and acknowledgements can't be relied on.
 
     The text is one line. A replica of a larger cell then rebuilds from the others.

@@ -7,7 +7,7 @@ accepted is chosen, and it can choose one more entry alone: as in `recover`, one
 
 from typing import Protocol
 
-from ..codec.frames import Member, _members_founding, members_decode, value_header
+from ..codec.frames import Member, members_decode, members_founding, value_header
 from ..spec.formats import ACCEPT, HEADER_BYTES, LEARN, MEMBERS, VOTER
 from .datadir import DataDir, DataDirError
 from .groups import ReadAhead, group_header, learned_group, members_value, records
@@ -50,7 +50,7 @@ def grow(replica: Grows, data_dir: DataDir, storage: Storage, found: Recovery, b
         raise DataDirError(
             f"data directory {data_dir.directory.path}: the cell has {len(old)} members, which are no majority of "
             f"{len(members)}: grow it to at most {2 * len(old) - 1} first, and add the others when all of these vote")
-    disks, founding = {meta.replica_id: meta.disk_id}, _members_founding(entry or replica.members())
+    disks, founding = {meta.replica_id: meta.disk_id}, members_founding(entry or replica.members())
     value = members_value(meta.cell_id, 0, replica.incarnation(), disks, meta.level, founding)
     group = learned_group(
         meta, replica.incarnation(), found.position, replica.newest(), [(replica.highest() + 1, value)])

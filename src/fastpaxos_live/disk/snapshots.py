@@ -189,7 +189,7 @@ class SnapshotWriter:
         self._number = self._unsynced = self._read = 0
         self._file: File | None = None
         self._unfinished = False  # the file exists, and has not got its name yet
-        self._unread: Iterator[_Chunk] | None = None  # its chunks, once it is complete
+        self._unread: Iterator[Chunk] | None = None  # its chunks, once it is complete
         self.size = 0  # bytes so far
         self.syncs = 0  # after `sync_bytes`, so far
 
@@ -246,7 +246,7 @@ class SnapshotWriter:
         if self._unread is None:
             self.add_end()
             self._file.sync()
-            self._unread = _chunks(self._file, self._cell_id, self._handle, skims=True)
+            self._unread = read_chunks(self._file, self._cell_id, self._handle, skims=True)
         self._check_not_abandoned()
         for chunk in self._unread:
             if chunk.end >= self._read + READ_BYTES:
@@ -293,7 +293,7 @@ def sync_log(directory: Directory) -> None:
                 file.sync()
 
 
-class _Chunk(NamedTuple):
+class Chunk(NamedTuple):
     section: int
     version: int
     database: int
@@ -318,7 +318,7 @@ def _is_intact(file: Readable, head: bytes, at: int, length: int, cell_id: int) 
     return digest.intdigest().to_bytes(8, "little") == head[:8]
 
 
-def _chunk(file: Readable, at: int, number: int, cell_id: int, *, skims: bool = False) -> _Chunk:
+def read_chunk(file: Readable, at: int, number: int, cell_id: int, *, skims: bool = False) -> Chunk:
     # `skims`: a long payload is only checked, and returned empty.
     head = file.pread(CHUNK_BYTES, at)
     if len(head) < CHUNK_BYTES:
@@ -336,7 +336,7 @@ def _chunk(file: Readable, at: int, number: int, cell_id: int, *, skims: bool = 
         raise BadSnapshot(f"chunk {number}, at byte {at}, is damaged", at)
     if not 1 <= version <= _VERSIONS.get(section, 0) or database >= STORES_MAX:
         raise BadSnapshot(f"section {section}, version {version}, is unknown to this program", at)
-    return _Chunk(section, version, database, count, payload, head[:8], at + CHUNK_BYTES + length)
+    return Chunk(section, version, database, count, payload, head[:8], at + CHUNK_BYTES + length)
 
 
 def _version_of(level: int) -> int:
@@ -344,7 +344,7 @@ def _version_of(level: int) -> int:
     return SNAPSHOT_VERSION + level - 1
 
 
-def _handle(file: Readable, cell_id: int) -> Handle:
+def handle_of(file: Readable, cell_id: int) -> Handle:
     data = file.pread(SNAPSHOT_BYTES, 0)
     if len(data) < SNAPSHOT_BYTES:
         raise BadSnapshot("its header is cut short")
@@ -358,23 +358,23 @@ def _handle(file: Readable, cell_id: int) -> Handle:
         raise BadSnapshot(f"cell id mismatch: got {cell}, want {cell_id}")
     if xxh64_intdigest(data[8:], cell_id) != checksum:
         raise BadSnapshot("the checksum of its header is wrong")
-    first = _chunk(file, SNAPSHOT_BYTES, 0, cell_id)
+    first = read_chunk(file, SNAPSHOT_BYTES, 0, cell_id)
     if first.section != SECTION_MEMBERS or not members_are_sound(first.payload):
         raise BadSnapshot("it does not name the members")
     return Handle._make((*fields, first.payload))
 
 
-def _chunks(
+def read_chunks(
     file: Readable, cell_id: int, handle: Handle, wanted: Collection[int] = _OF_ANY, *, alone: bool = False,
     skims: bool = False,
-) -> Iterator[_Chunk]:
+) -> Iterator[Chunk]:
     # Yields the chunks of the state, and checks everything up to the end. All of them must be of the sections that are
-    # wanted. `alone`: the file must have nothing else. `skims`: see `_chunk`.
-    if _handle(file, cell_id) != handle:
+    # wanted. `alone`: the file must have nothing else. `skims`: see `read_chunk`.
+    if handle_of(file, cell_id) != handle:
         raise BadSnapshot("its header has changed")
     digest, at, keys = xxh64(seed=cell_id), SNAPSHOT_BYTES, 0
     for number in range(1 << 32):
-        chunk = _chunk(file, at, number, cell_id, skims=skims)
+        chunk = read_chunk(file, at, number, cell_id, skims=skims)
         if chunk.section == SECTION_END:
             break
         if chunk.section != SECTION_MEMBERS:
@@ -409,7 +409,7 @@ def read_handle(directory: Directory, cell_id: int, instance: int, prefix: str =
     Raises BadSnapshot, and OSError for a temporary lack of resources (TRANSIENT).
     """
     with _opened(directory, prefix + snapshot_name(instance)) as file:
-        handle = _handle(file, cell_id)
+        handle = handle_of(file, cell_id)
     if handle.instance != instance:
         raise BadSnapshot(f"it shows instance {handle.instance}")
     return handle
@@ -424,8 +424,8 @@ def check_snapshot(
     `wanted` has the sections that the state may have: OF_DATABASES, OF_PROGRAM, or both. With `alone` the file must
     have nothing else, which does no harm. Raises BadSnapshot, OSError.
     """
-    handle = _handle(file, cell_id)
-    for _ in _chunks(file, cell_id, handle, wanted, alone=alone):
+    handle = handle_of(file, cell_id)
+    for _ in read_chunks(file, cell_id, handle, wanted, alone=alone):
         go_on()
     return handle
 
@@ -444,10 +444,10 @@ def whole_bytes(file: Readable, cell_id: int, go_on: Callable[[], None]) -> int:
     """
     at = 0
     with suppress(BadSnapshot):
-        _handle(file, cell_id)
+        handle_of(file, cell_id)
         at = SNAPSHOT_BYTES
         for number in range(1 << 32):
-            chunk = _chunk(file, at, number, cell_id)
+            chunk = read_chunk(file, at, number, cell_id)
             if chunk.section == SECTION_END:
                 break
             at = chunk.end
@@ -457,7 +457,7 @@ def whole_bytes(file: Readable, cell_id: int, go_on: Callable[[], None]) -> int:
 
 def keys_in(file: Readable, handle: Handle) -> int:
     """Return how many keys all databases have; the handle also counts sessions. Raises BadSnapshot, OSError."""
-    first = _chunk(file, SNAPSHOT_BYTES + CHUNK_BYTES + len(handle.members), 1, cell_of(file))
+    first = read_chunk(file, SNAPSHOT_BYTES + CHUNK_BYTES + len(handle.members), 1, cell_of(file))
     return _keys_in(first.payload) if first.section == SECTION_STATE else handle.keys
 
 
@@ -467,7 +467,7 @@ def cell_of(file: Readable) -> int:
     if len(data) < SNAPSHOT_BYTES:
         raise BadSnapshot("it is not a snapshot")
     cell_id = int(_HEAD.unpack(data)[3])
-    _handle(file, cell_id)
+    handle_of(file, cell_id)
     return cell_id
 
 
@@ -482,7 +482,7 @@ def beside_users(file: Readable) -> Iterator[tuple[bytes, bytes]]:
         if section == SECTION_END or found != number:
             return
         if (section, database) == (SECTION_ENTRIES, USERS_AT):
-            chunk = _chunk(file, at, number, cell_id)
+            chunk = read_chunk(file, at, number, cell_id)
             yield from ((entry.key, entry.value) for entry in entries_of(chunk.payload, chunk.records, chunk.version))
         at, number = at + CHUNK_BYTES + length, number + 1
 
@@ -500,8 +500,8 @@ def entries_in(file: Readable, cell_id: int, *, sessions: bool = False, as_store
 
     Their deadlines are wall times, or `as_stored` log times.
     """
-    handle, by = _handle(file, cell_id), 0 if as_stored else offset_in(file)
-    chunks = (chunk for chunk in _chunks(file, cell_id, handle, OF_DATABASES) if chunk.section == SECTION_ENTRIES)
+    handle, by = handle_of(file, cell_id), 0 if as_stored else offset_in(file)
+    chunks = (chunk for chunk in read_chunks(file, cell_id, handle, OF_DATABASES) if chunk.section == SECTION_ENTRIES)
     parts = ((one.database, one.records, shifted_chunk(one.payload, one.records, by), one.version) for one in chunks)
     try:
         yield from living_in(parts, shifted(handle.time_ms, by), sessions=sessions)
@@ -515,7 +515,7 @@ def data_in(directory: Directory, cell_id: int, handle: Handle, prefix: str = ""
     Raises BadSnapshot, and OSError for a temporary lack of resources (TRANSIENT).
     """
     with _opened(directory, prefix + snapshot_name(handle.instance)) as file:
-        for chunk in _chunks(file, cell_id, handle, OF_PROGRAM):
+        for chunk in read_chunks(file, cell_id, handle, OF_PROGRAM):
             yield chunk.payload
 
 
@@ -560,10 +560,10 @@ def _members(value: bytes, raw: list[tuple[int, bytes, bytes]]) -> Members:
 
 def load_file(replica: Stores, file: Readable, cell_id: int, step: Callable[[], None] = lambda: None) -> Handle:
     """Load a snapshot into a new replica. Raises BadSnapshot, OSError; then the replica can't be used."""
-    handle = _handle(file, cell_id)
+    handle = handle_of(file, cell_id)
     replica.load_snapshot(handle.instance, handle.time_ms, handle.epoch, handle.opened)
     _check_keys(file, handle.keys)
-    for chunk in _with_state(_chunks(file, cell_id, handle, OF_DATABASES), handle.keys):
+    for chunk in _with_state(read_chunks(file, cell_id, handle, OF_DATABASES), handle.keys):
         if chunk.section == SECTION_STATE and _keys_in(chunk.payload) > handle.keys:
             raise BadSnapshot("its databases have more keys than it says")
         if not replica.feed_snapshot(chunk.section, chunk.version, chunk.database, chunk.records, chunk.payload):
@@ -588,11 +588,11 @@ def _keys_in(state: bytes) -> int:
         raise BadSnapshot(str(error)) from None
 
 
-def _with_state(chunks: Iterator[_Chunk], keys: int) -> Iterator[_Chunk]:
+def _with_state(chunks: Iterator[Chunk], keys: int) -> Iterator[Chunk]:
     # Snapshots of earlier versions lack the state; there was only database 0.
     for number, chunk in enumerate(chunks):
         if not number and chunk.section != SECTION_STATE:
-            yield _Chunk(SECTION_STATE, 1, 0, 0, state_encode(0, [keys]), b"", 0)
+            yield Chunk(SECTION_STATE, 1, 0, 0, state_encode(0, [keys]), b"", 0)
         yield chunk
 
 

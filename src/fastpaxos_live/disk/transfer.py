@@ -76,7 +76,7 @@ class Receiver:
         """`others` are all other replicas of the cell."""
         self.abandoned = False  # another thread may set this; then `resume` and `take` end soon
         self.source = 0  # the replica that was asked last
-        self._is_futile = False  # it is known that it won't answer with the next part
+        self.is_futile = False  # it is known that it won't answer with the next part
         self.instance = 0  # of the snapshot; 0: the newest one is wanted
         self.offset = 0  # bytes that are here
         self.size = 0  # of the snapshot, 0: unknown
@@ -115,16 +115,16 @@ class Receiver:
         """
         self._peers = peers
         self._asked = sorted({*peers} | ({*self._others} - self._lacking)) if self.offset else peers
-        if self.source not in self._asked or self._tries >= TRIES or self._is_futile:
+        if self.source not in self._asked or self._tries >= TRIES or self.is_futile:
             self._lacking.add(self.source)
             self.source = min((peer for peer in self._asked if peer > self.source), default=self._asked[0])
             self._tries, self._agreed = 0, not self.offset
-        self._tries, self._is_futile = self._tries + 1, False
+        self._tries, self.is_futile = self._tries + 1, False
         return Part(self.instance, self.offset if self._agreed else 0, self._damaged.get(self.source, 0))
 
-    def _note_unreachable(self) -> None:
+    def note_unreachable(self) -> None:
         """Note that `source` has no connection. It is waited for only if the parts that are here may be its own."""
-        self._is_futile = self._senders.isdisjoint((0, self.source))
+        self.is_futile = self._senders.isdisjoint((0, self.source))
 
     def take(self, peer: int, part: Part) -> Handle | bool:
         """Take a part; return whether it was the next one.
@@ -177,8 +177,8 @@ class Receiver:
         if not self.offset:
             return False
         self._lacking.add(self.source)
-        self._is_futile = self.source not in self._peers or not self._lacking.issuperset(self._asked)
-        return self._is_futile
+        self.is_futile = self.source not in self._peers or not self._lacking.issuperset(self._asked)
+        return self.is_futile
 
     def _finish(self, file: File) -> Handle:
         try:

@@ -15,7 +15,7 @@ _ARGUMENTS = {
 }
 
 
-def _for_library(error: _E) -> _E:
+def for_library(error: _E) -> _E:
     """Return the same error, with its advice in the terms of `Log`."""
     text = str(error)
     for command, argument in _ARGUMENTS.items():

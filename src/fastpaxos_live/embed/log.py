@@ -54,7 +54,7 @@ from ..server.runtime import AsyncioRuntime
 from ..server.sockets import local_endpoints
 from ..spec.limits import GROUP_ALIGN, REPLICAS_MAX
 from ..text.hosts import is_loopback
-from .advice import _for_library
+from .advice import for_library
 from .driven import Driven
 from .forks import Connections, KeptDirectory, unshared
 from .members import Changes, await_seat
@@ -263,7 +263,7 @@ class Log:
         if error is None:
             result.set_result(self.members())
         else:
-            result.set_exception(_for_library(error))
+            result.set_exception(for_library(error))
 
     def snapshot(self) -> Snapshot:
         """Return a snapshot for the program to take, of its state after the last value that `on_value` got.
@@ -327,7 +327,7 @@ class Log:
         try:
             asyncio.run(self._run())
         except (Removed, *REFUSALS) as error:
-            _for_library(error)
+            for_library(error)
             raise
         finally:
             with self._lock:

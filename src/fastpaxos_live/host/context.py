@@ -33,8 +33,8 @@ class Context:
     read_files: dict[str, float] = field(init=False, default_factory=dict)  # by tools: when each was last read
     is_sole_founder: bool = field(init=False, default=False)  # see `founding.py`
     reads_as_sole_founder: Callable[[], bool] | None = field(init=False, default=None)  # it may block
-    _lacks_space: Callable[[], bool] = field(init=False)  # the host sets it to that of `Health`
-    _move_waits_until: float = field(init=False, default=0.0)  # a move of slots has found a snapshot under way
+    lacks_space: Callable[[], bool] = field(init=False)  # the host sets it to that of `Health`
+    move_waits_until: float = field(init=False, default=0.0)  # a move of slots has found a snapshot under way
 
     @property
     def log(self) -> Any:

@@ -32,7 +32,7 @@ class MustRebuild(Fatal):
     exit_code = AGAIN
 
 
-class _NoSpaceToBegin(Fatal):
+class NoSpaceToBegin(Fatal):
     """The disk is too full to record this start. Another start may succeed."""
 
     exit_code = AGAIN
@@ -51,7 +51,7 @@ class Removed(Fatal):
     expected = True
 
 
-class _Replaced(Removed):
+class Replaced(Removed):
     """The member of this replica's name has another disk and another address."""
 
 

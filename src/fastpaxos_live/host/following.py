@@ -5,7 +5,7 @@ from collections.abc import Callable
 from ..disk.datadir import DataDir
 from ..peers.seats import Membership, Seat, listing, membership_lines
 from .context import Context
-from .exits import Removed, _Replaced, reason_of
+from .exits import Removed, Replaced, reason_of
 from .roster import Roster
 from .runtime import Event
 
@@ -32,8 +32,8 @@ def _removal(known: Membership, data_dir: DataDir) -> Removed:
         "again with an empty directory (`serve --join`)")
 
 
-def _replaced(seat: Seat, data_dir: DataDir) -> Removed:
-    return _Replaced(
+def replaced(seat: Seat, data_dir: DataDir) -> Removed:
+    return Replaced(
         f"another machine, at {seat.client}, has taken the place of {seat.name} in the cell. This one's files in "
         f"{data_dir.directory.path} are kept; it can join again with an empty directory (`serve --join`)")
 
@@ -83,8 +83,8 @@ class Following:
             await self._record()
             if context.stopping.is_set:
                 return
-            if roster._successor is not None:
-                context.fail(_replaced(roster._successor, context.data_dir))
+            if roster.successor is not None:
+                context.fail(replaced(roster.successor, context.data_dir))
                 return
             if roster.is_dismissed and (known := roster.known) is not None:
                 await self._record()  # that may have come up during the last write
@@ -98,7 +98,7 @@ class Following:
         """Make the members durable, if they have changed. Raises OSError."""
         if (known := self._unrecorded()) is not None:
             peer = self._roster.configured_peer
-            self._context.data_dir.keep_members(self._founders, membership_lines(known), self._roster._former, peer)
+            self._context.data_dir.keep_members(self._founders, membership_lines(known), self._roster.former, peer)
             self._kept, self._kept_peer = known, peer
         elif self._is_abandoned():
             self._context.data_dir.forget_members()

@@ -80,7 +80,7 @@ class Health:
         self.has_sentinels = False
         self.login = 0
         self.on_master_login: Callable[[int], None] = lambda login: None  # gets that field of the master, or 0
-        self._starvation, self._timekeeper = Starvation(context.limits), Timekeeper(context)
+        self._starvation, self.timekeeper = Starvation(context.limits), Timekeeper(context)
         self._sickness, self._link_speed = Sickness(context), LinkSpeed(context)
         self._context = context
         self._replica = context.replica
@@ -149,7 +149,7 @@ class Health:
             self._blames_loss = is_lost
             self._replica.note_disk_lost(is_lost)
 
-    def _lacks_space(self) -> bool:
+    def lacks_space(self) -> bool:
         """Return whether full disks stop the cell's writes, or soon will: this replica's, or too many of the others."""
         status, seats = self._replica.status(), self._context.roster.seats
         voters = {id for id, seat in seats.items() if seat.is_voter}
@@ -165,7 +165,7 @@ class Health:
             self._starvation.note(context.now(), self.processor_s())
             status, now = self._replica.status(), context.runtime.boot_us()
             self._observe(status, now)
-            self._timekeeper.look(status, now)
+            self.timekeeper.look(status, now)
             self._link_speed.measure(status, self._lease_us)
             facts, fresh = self._facts(status, now), self._fresh(status, now)
             if probed := self._link_speed.probe(facts, fresh):
@@ -175,7 +175,7 @@ class Health:
             self.on_master_login(fresh[facts.master].login if facts.master in fresh else 0)
             dismissal.look(status, facts, fresh)
             # No peer waits for the facts of a sole member, and it has no successor.
-            is_calm = len(context.roster.seats) == 1 and status["serving"] and self._timekeeper.is_settled()
+            is_calm = len(context.roster.seats) == 1 and status["serving"] and self.timekeeper.is_settled()
             if (news := (facts.steady(), status["linked"])) == self._told and now < self._told_at + self._period_us:
                 continue
             self._told, self._told_at = news, now
@@ -216,7 +216,7 @@ class Health:
             is_disk_overdue=status["disk_sync_us"] > self._lease_us and now < self._wrote_at + self._age_us,
             has_diverged=self._replica.checks()["doubted"] > 0, lease_us=self._lease_us, process=self._process,
             sync_us=status["disk_sync_us"], wall_ms=self._context.runtime.wall_ms(),
-            clock_ms=self._timekeeper.clock_ms(now), clock_number=self._timekeeper.number,
+            clock_ms=self.timekeeper.clock_ms(now), clock_number=self.timekeeper.number,
             is_starved=self._starvation.is_starved, lossy=self.lossy, damage=self.damage, healed=self.healed,
             store_bytes_max=self.store_bytes_max, has_sentinels=self.has_sentinels, rests=self._sickness.rests(),
             login=self.login, blocked=self.blocked, lost_files=self.lost_files, is_moved=self.is_moved,
@@ -258,7 +258,7 @@ class Health:
         if is_fresh := self._is_fresh(contact, now):
             contact.seen_ms, round_trip_us = runtime.wall_ms(), now - made_after - held_us
             contact.clock.note(facts.process, (stamp, facts.wall_ms), (now, contact.seen_ms), round_trip_us)
-            self._timekeeper.on_facts(facts, now, round_trip_us)
+            self.timekeeper.on_facts(facts, now, round_trip_us)
             self._link_speed.note_echo(peer, made_after, now - held_us)
         self.has_sentinels |= facts.has_sentinels
         # A new link needs an echo each way before it counts. The limit ends an exchange that is too slow for that.

@@ -32,7 +32,7 @@ from .context import Context
 from .crash import CrashRecord
 from .exits import Fatal, LevelUnsupported, MustRebuild, Outnumbered
 from .faults import MemoryFaults
-from .following import Following, _replaced, check_member
+from .following import Following, check_member, replaced
 from .founding import watch_founding
 from .headroom import Headroom
 from .healing import Cure, FileWatch, Healer, StoreWatch
@@ -40,7 +40,7 @@ from .health import Health
 from .limits import HostLimits
 from .log_mark import keep_mark
 from .rebuild import keep_notes, load_notes, log_if_rebuilding, watch_rebuild
-from .roster import Roster, _configured_before, _former_addresses, _is_at, _newest, _was_added_again, recall
+from .roster import Roster, configured_before, former_addresses, is_at, newest_membership, recall, was_added_again
 from .runtime import ANY_THREAD, Runtime, Task, join
 from .saving import Saving
 from .scrub import THREAD as SCRUB_THREAD
@@ -86,12 +86,12 @@ class Host:
             self._founders = max(known.founders or max(known.present()), identity.replica_id)
         if recalled := recall(directory, identity.cell_id, identity.replica):
             _, self._founders, self._kept = recalled
-        self._known = _newest(self._kept, known)
+        self._known = newest_membership(self._kept, known)
         if self._known is not None:
             replicas = len({identity.replica_id, *self._known.present()})
             new = new and replicas == 1  # an empty directory must not found that cell again
-        self._former = _former_addresses(directory) if recalled else []
-        self._configured_before = _configured_before(directory) if recalled else ""
+        self._former = former_addresses(directory) if recalled else []
+        self._configured_before = configured_before(directory) if recalled else ""
         self._fsync = fsync
         self.tuning: LogTuning | None = None  # a bare log has no logged settings
         self._healer: Healer | None = None
@@ -159,18 +159,18 @@ class Host:
         self.faults = MemoryFaults(context)
         self._crash = CrashRecord(context)
         self.health = Health(context, self.notes, self._crash)
-        context._lacks_space = self.health._lacks_space
+        context.lacks_space = self.health.lacks_space
         self._turns = Turns(context)
         return started
 
     def _check_seat(self, known: Membership) -> None:
         # A removed replica may have been told at this start that its name is a member's again.
         data_dir, meta = self.data_dir, self.data_dir.meta
-        if self._kept is None or not _was_added_again(self._kept, known, meta.replica_id, meta.replica):
+        if self._kept is None or not was_added_again(self._kept, known, meta.replica_id, meta.replica):
             return
         seat = known.seats[meta.replica_id - 1]
-        if not _is_at(seat, self._configured, self._kept):
-            raise _replaced(seat, data_dir)
+        if not is_at(seat, self._configured, self._kept):
+            raise replaced(seat, data_dir)
         if meta.boots:
             data_dir.begin_rebuild(LostState("this replica was removed, and added again"))
 

@@ -13,7 +13,7 @@ from ..disk.tools.recover import salvage
 from ..disk.tools.survey import MakeReplica, survey_all
 from ..peers.lineage import is_recovered
 from ..peers.seats import Seat
-from .roster import _configured_before, _former_addresses, recall
+from .roster import configured_before, former_addresses, recall
 
 
 def relocate(
@@ -41,9 +41,9 @@ def _has_moved(directory: Directory, cell_id: int, name: str, configured: Sequen
         meta = read_meta(directory)
     except (DataDirError, LostState):  # the start deals with these
         return False
-    if not (before := _configured_before(directory)):
+    if not (before := configured_before(directory)):
         return False
     # An address that the log has given up, or with which it has run already, only shows that the configuration is old.
-    known = {logged.peer, before, *_former_addresses(directory)}
+    known = {logged.peer, before, *former_addresses(directory)}
     is_first_start = is_recovered(meta.generation) and meta.incarnation > 0 and not meta.lives
     return is_first_start and any(seat.name == name and seat.peer not in known for seat in configured)

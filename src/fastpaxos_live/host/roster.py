@@ -108,18 +108,18 @@ def _seats_of(hello: Hello) -> list[Seat]:
     return [Seat(id, name) for id, name in enumerate(hello.settings.get("members", "").split(","), 1)]
 
 
-def _former_addresses(directory: Directory) -> list[str]:
+def former_addresses(directory: Directory) -> list[str]:
     # Returns the peer addresses that members have left, as far as the directory has seen that.
     former = (read_fields(directory, MEMBERS) or {}).get("former")
     return [str(address) for address in former] if isinstance(former, list) else []
 
 
-def _configured_before(directory: Directory) -> str:
+def configured_before(directory: Directory) -> str:
     # Returns the peer address that the configuration gave this replica in its last run; "" if none has recorded it.
     return str((read_fields(directory, MEMBERS) or {}).get("configured", ""))
 
 
-def _newest(kept: Membership | None, told: Membership | None) -> Membership | None:
+def newest_membership(kept: Membership | None, told: Membership | None) -> Membership | None:
     # A joiner is told the same members at each start, also after it has given up their lineage for the recorded one.
     if kept is None or told is None:
         return kept or told
@@ -128,14 +128,14 @@ def _newest(kept: Membership | None, told: Membership | None) -> Membership | No
     return told if is_same_cell and has_rank and told[:2] > kept[:2] else kept
 
 
-def _was_added_again(before: Membership, now: Membership, own: int, name: str) -> bool:
+def was_added_again(before: Membership, now: Membership, own: int, name: str) -> bool:
     # Returns whether that replica was removed between these two, and its name given out anew.
     old, new = next((seat for seat in before.seats if seat[:2] == (own, name)), None), now.named(name)
     is_same_log = Lineage(before.generation, before.founding, 0).is_like(Lineage(now.generation, now.founding, 0))
     return is_same_log and old is not None and new is not None and (old.standing == REMOVED or old.added != new.added)
 
 
-def _is_at(seat: Seat, configured: Iterable[Seat], before: Membership | None) -> bool:
+def is_at(seat: Seat, configured: Iterable[Seat], before: Membership | None) -> bool:
     # Returns whether this machine has the address of the seat that its disk has lost. A move leaves the file as it is,
     # so the last known address counts, too; but not for a member that stayed, which may have moved to another machine.
     written = [each for each in configured if each.name == seat.name]
@@ -163,8 +163,8 @@ class Roster:
         self.peers: list[int] = []  # the ids of the others among them; always the same list
         self.is_applied = True  # the own log has come as far as the roster
         self.is_dismissed = False  # this replica was removed, and nobody needs it any more
-        self._successor: Seat | None = None  # the seat of this replica's name, if another machine has it now
-        self._former = list(former)  # the latest last
+        self.successor: Seat | None = None  # the seat of this replica's name, if another machine has it now
+        self.former = list(former)  # the latest last
         self.refusals = Refusals(now)
         self._founding = 0  # by the own log
         self._witnesses: dict[str, _Witness] = {}  # by name, since a configuration may have other ids than the log
@@ -259,7 +259,7 @@ class Roster:
 
     def is_member_at(self, id: int, name: str, address: str) -> bool:
         """Return whether a process that answers at this address, and under this name, is that member."""
-        return id in self.seats and self.seats[id].name == name and address not in self._former
+        return id in self.seats and self.seats[id].name == name and address not in self.former
 
     def _is_outvoted(self, hello: Hello, kind: Dispute | None, is_found: bool) -> bool:
         """Note the lineage of a peer; return whether this replica must give up its own for it, by a majority.
@@ -384,10 +384,10 @@ class Roster:
             return  # that peer has given way to another lineage, and is about to rebuild
         newest = max(filter(None, (self.known, theirs)), key=lambda each: each[:2])
         if (seat := newest.named(self.name)) is not None and seat.id == self._own and self._has_lost(seat, newest):
-            if _is_at(seat, self.configured.values(), self.known) or not self._log.highest():
+            if is_at(seat, self.configured.values(), self.known) or not self._log.highest():
                 self._give_way(newest)
                 raise Forgotten(_SEAT_LOST)
-            self._successor = seat
+            self.successor = seat
         else:
             self._take(theirs)
         if is_applied and self.known is not None and theirs.seats == self.known.seats:
@@ -397,7 +397,7 @@ class Roster:
     def _has_lost(self, seat: Seat, newest: Membership) -> bool:
         # Whether this disk had the seat of its name, and the cell has given it away since.
         log = self._log
-        if self.known is not None and log.highest() and _was_added_again(self.known, newest, self._own, self.name):
+        if self.known is not None and log.highest() and was_added_again(self.known, newest, self._own, self.name):
             return True
         # A cell of one that --new has just begun needs nobody else to go on.
         votes = log.incarnation() > 0 and (log.highest() > 0 or len(self._in_force) == 1)
@@ -442,11 +442,11 @@ class Roster:
             is_listed = self._own in self.reachable and self.reachable[self._own].name == self.name
             is_known = _has_majority(self.seats.values(), lambda seat: seat.id in self._told_by)
             self.is_dismissed = self.me is None and (is_known or not is_listed)
-        self.is_dismissed |= self._successor is not None
+        self.is_dismissed |= self.successor is not None
         if self._log.highest():  # an empty disk had only its configuration
             taken = {seat.peer for seat in self.seats.values()}
-            left = (each for each in (*self._former, *before) if each not in taken)
-            self._former = [*dict.fromkeys(left)][-_FORMER_MAX:]
+            left = (each for each in (*self.former, *before) if each not in taken)
+            self.former = [*dict.fromkeys(left)][-_FORMER_MAX:]
         self.peers[:] = [id for id in self.reachable if id != self._own]
         self._data_dir.alone = not self.peers
         if self._published != (state := (self.reachable, self.known, self.is_dismissed, self._parted)):

@@ -29,7 +29,7 @@ from .exits import reason_of
 from .limits import HostLimits
 from .removals import free_all, free_gently, retire
 from .runtime import Cancelled, Job, Task, join, sleep
-from .throttle import URGENT, Throttle, _StepSize, block_s, log_pressure
+from .throttle import URGENT, StepSize, Throttle, block_s, log_pressure
 from .undo import UndoFiles, log_time_ms
 
 THREAD = "snapshot"  # only one: a discard waits for the write under way
@@ -62,7 +62,7 @@ class SnapshotFiles:
         self._began_at = 0  # where the log ended when it began
         self._has_logged_aside = False
         self._throttle = Throttle(context.limits)
-        self._step_size = _StepSize(context.limits)
+        self._step_size = StepSize(context.limits)
         self._yielded_at = 0.0  # when the loop was last free for others
         self._freeing: Task | None = None
         self.urged = 0.0  # the pressure on the snapshot under way, as far as the application knows it
@@ -137,7 +137,7 @@ class SnapshotFiles:
         Raises OSError, BadSnapshot, and the exceptions of `copy`.
         """
         writer = self._writer = SnapshotWriter(self._data_dir.directory, self._data_dir.meta.cell_id, handle)
-        self._at_once, self._began_at, self._step_size = False, log_end(self._replica), _StepSize(self._limits)
+        self._at_once, self._began_at, self._step_size = False, log_end(self._replica), StepSize(self._limits)
         try:
             await self.run(writer.begin)
             await copy(writer)

@@ -231,7 +231,7 @@ class Snapshots:
         return is_late and self._replica.counts()["changes"] > self._saving.covers
 
     def _may_begin(self) -> bool:
-        if self._context.now() < self._context._move_waits_until and not self._is_filling_up():
+        if self._context.now() < self._context.move_waits_until and not self._is_filling_up():
             return False  # under heavy writes one snapshot follows the other, and the move would never begin
         is_due, waited_for = self._is_due(), self._waits_for
         self._waits_for = self._turns.holder() if is_due and not self._is_due(PATIENCE) else 0

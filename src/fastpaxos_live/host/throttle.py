@@ -70,7 +70,7 @@ class Throttle:
         return sleep_s
 
 
-class _StepSize:
+class StepSize:
     """The bytes that a snapshot writes for each sync.
 
     Small steps spare the log nothing if a sync is slow whatever it writes. So they double while that makes them hardly

@@ -115,7 +115,7 @@ class Transfers:
         arrived = self.receiver.offset
         return Progress(max(self.receiver.size, arrived), arrived, silent_s)
 
-    def _pin(self, instance: int, size: int) -> None:
+    def pin(self, instance: int, size: int) -> None:
         """Keep a snapshot that is being read for `pin_s` more."""
         self._pins.renew(self._context.now(), log_end(self._replica), instance, size)
 
@@ -139,7 +139,7 @@ class Transfers:
         except (OSError, RuntimeError):
             return  # the peer asks again
         if part.instance:
-            self._pin(part.instance, part.size)
+            self.pin(part.instance, part.size)
             if part.offset + len(part.data) >= part.size and self._sent.get(peer) != part.instance:
                 self._sent[peer] = part.instance
                 self._context.log.info("snapshot sent", peer=peer, instance=part.instance, size=part.size)
@@ -164,7 +164,7 @@ class Transfers:
         while True:
             await sleep(self._limits.transfer_check_s)
             self._extend_pins()
-            awaits_answer = context.now() < self._asked_at + self._limits.answer_s and not self.receiver._is_futile
+            awaits_answer = context.now() < self._asked_at + self._limits.answer_s and not self.receiver.is_futile
             if self._is_installed or self._arrived or awaits_answer:
                 continue
             self._ask()
@@ -188,7 +188,7 @@ class Transfers:
                 requests = self._window.begin(receiver.source, wanted, now)
             for request in requests:
                 if not self._replica.send_part(receiver.source, SNAPSHOT_FETCH, *request):
-                    receiver._note_unreachable()
+                    receiver.note_unreachable()
             self._context.touch()
 
     async def _receive(self) -> None:

@@ -4,7 +4,7 @@ In one turn, a driver (the edge or the simulator) calls `clock`, any number of f
 never calls the driver. Everything is single-threaded.
 """
 
-from .cluster import CellClock, ClusterState, SnapshotStep, _ReplicaCluster
+from .cluster import CellClock, ClusterState, ReplicaCluster, SnapshotStep
 from .config import Config
 from .log import (
     Channel,
@@ -63,5 +63,5 @@ __all__ = [
     "Levels", "LogInterface", "LogMember", "Memory", "MemoryFault", "Message", "Notice", "PeerDisk", "PeerState",
     "Progress", "Replica", "ReplicaDriver", "ReplicaTesting", "ReplicaTools", "SnapshotFrame", "SnapshotHandle",
     "SnapshotStep", "Status", "StoreWork", "TAPPED", "TLS", "Tapped", "Timed", "Transition", "UNTAKEN", "Waiting",
-    "_ReplicaCluster",
+    "ReplicaCluster",
 ]  # fmt: skip

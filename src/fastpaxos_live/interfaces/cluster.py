@@ -35,7 +35,7 @@ class CellClock(NamedTuple):
     offset_ms: int  # wall time less log time, as applied
 
 
-class _ReplicaCluster(Protocol):
+class ReplicaCluster(Protocol):
     """What a host needs for the cell's time, and in a cluster (spec/cluster.py), where NOTICE_CLUSTER wakes it."""
 
     def cluster_state(self) -> ClusterState: ...
@@ -60,7 +60,7 @@ class _ReplicaCluster(Protocol):
     def cluster_map(self) -> bytes:
         """Return the applied map; nothing without one."""
 
-    def _propose_steps(self, steps: bytes) -> None:
+    def propose_steps(self, steps: bytes) -> None:
         """As master, end a batch with these operations, as soon as the disks have room. Raises ValueError.
 
         They are applied in this mastership's epoch, or never.
@@ -69,27 +69,27 @@ class _ReplicaCluster(Protocol):
     def require_map(self, is_on: bool) -> bool:
         """Change `Config.needs_map`, and return what it was."""
 
-    def _hold_writes(self, is_on: bool) -> None:
+    def hold_writes(self, is_on: bool) -> None:
         """Let writes wait before they enter a batch, at most until the mastership ends."""
 
-    def _begin_export(self, slots: bytes, bytes_max: int) -> bool:
+    def begin_export(self, slots: bytes, bytes_max: int) -> bool:
         """Begin a snapshot of the slots whose byte is not 0, and keep their writes, up to that many bytes.
 
         Return False while there is another snapshot or export.
         """
 
-    def _step_export(self) -> SnapshotStep:
+    def step_export(self) -> SnapshotStep:
         """Do what `step_snapshot` does, for STEP_KEYS. The snapshot ends with its last chunk."""
 
-    def _take_writes(self, bytes_max: int) -> bytes:
+    def take_writes(self, bytes_max: int) -> bytes:
         """Return the next writes for STEP_WRITES, until they have and have handled that many bytes."""
 
-    def _end_export(self) -> None: ...
+    def end_export(self) -> None: ...
 
-    def _foreign_keys(self, database: int, cursor: int) -> tuple[int, bytes]:
+    def foreign_keys(self, database: int, cursor: int) -> tuple[int, bytes]:
         """Return the next cursor, and keys for STEP_SWEEP, also hidden ones. The first and the last cursor are 0."""
 
-    def _publish(self, channel: bytes, message: bytes) -> None:
+    def publish(self, channel: bytes, message: bytes) -> None:
         """As master, publish a message of another cell."""
 
     def skip_messages(self) -> None:

@@ -170,13 +170,13 @@ class LogInterface(Protocol):
         Call this after each handshake of channel 0, before `open_peer`.
         """
 
-    def _sub_lease_wait(self) -> int:
+    def sub_lease_wait(self) -> int:
         """Return how long (us) this replica, as the master, waits for the end of a sub-lease; 0: it lends none."""
 
-    def _note_death(self, peer: int, wait_us: int) -> None:
+    def note_death(self, peer: int, wait_us: int) -> None:
         """Note that the process of the newest channel 0 will never run again, and take a turn.
 
-        `wait_us`, at most SPAN_US_MAX, is its `_sub_lease_wait`.
+        `wait_us`, at most SPAN_US_MAX, is its `sub_lease_wait`.
         """
 
     def open_peer(self, peer: int, channel: int) -> None:

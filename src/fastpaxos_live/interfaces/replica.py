@@ -3,7 +3,7 @@
 from collections.abc import Callable
 from typing import NamedTuple, NotRequired, Protocol, TypedDict
 
-from .cluster import SnapshotStep, _ReplicaCluster
+from .cluster import ReplicaCluster, SnapshotStep
 from .config import Config
 from .log import LogInterface
 from .tools import ReplicaTools
@@ -267,7 +267,7 @@ class StoreWork(NamedTuple):
     removed_bytes: int
 
 
-class ReplicaDriver(LogInterface, ReplicaTools, _ReplicaCluster, Protocol):
+class ReplicaDriver(LogInterface, ReplicaTools, ReplicaCluster, Protocol):
     """A replica, which a driver feeds and drains.
 
     Connection ids are small integers that the driver assigns, and may reuse after `close_client`. The replica manages

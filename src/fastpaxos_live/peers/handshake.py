@@ -381,7 +381,7 @@ class Greeter:
         """
         self.refusals = Refusals() if roster is None else roster.refusals
         self.is_fsync_logged: Callable[[], bool] = lambda: False  # the host sets it
-        self._tokens = Tokens()
+        self.tokens = Tokens()
         self._roster = roster
         self._name = roster.name if roster is not None else terms.names[own - 1]
         self._on_outdated = on_outdated
@@ -424,7 +424,7 @@ class Greeter:
 
     def _own_hello(self) -> Hello:
         terms = self._terms
-        lines = LEVEL_1_TERMS | terms.said() | self._tokens.lines
+        lines = LEVEL_1_TERMS | terms.said() | self.tokens.lines
         lines |= {FSYNC_LOGGED: "1"} if self.is_fsync_logged() else {}
         hello = Hello(terms.cell_id, self._own, self._name, self._incarnation, lines, members=self._known())
         if self._roster is not None and hello.members is not None:

@@ -22,7 +22,7 @@ from typing import NamedTuple
 
 from xxhash import xxh64_intdigest
 
-from ..codec.frames import _members_founding, members_decode, value_level
+from ..codec.frames import members_decode, members_founding, value_level
 from ..codec.stamps import EPOCHS
 from ..spec.formats import FIRST_FOUNDING, FIRST_GENERATION
 from ..spec.levels import LEVEL_GENERATIONS
@@ -103,7 +103,7 @@ def new_founding(wall_ms: int, random_bits: int) -> int:
 def founding_of(members: bytes) -> int:
     """Return the founding of the cell with this members entry; 0 if the log has had no such entry yet."""
     was_chosen = value_level(members) > 1 or any(member.disk_id for member in members_decode(members))
-    return _members_founding(members) or (FIRST_FOUNDING if was_chosen else 0)
+    return members_founding(members) or (FIRST_FOUNDING if was_chosen else 0)
 
 
 def dispute(own: Lineage, theirs: Lineage) -> Dispute:

@@ -134,7 +134,7 @@ class Catalog:
         digest = self._get(b"digest")
         if digest != self._digest:
             packed = self._get(b"libraries")
-            self._digest, self._libraries = packed and digest, _unpack(packed or b"")
+            self._digest, self._libraries = packed and digest, unpack(packed or b"")
         return self._libraries
 
     def decoded(self) -> tuple[bytes | None, Mapping[bytes, bytes]]:
@@ -173,7 +173,7 @@ def holds_libraries(database: int, key: bytes) -> bool:
     return (database, key) == (SCRIPTS_AT, b"libraries")
 
 
-def _unpack(packed: bytes) -> dict[bytes, bytes]:
+def unpack(packed: bytes) -> dict[bytes, bytes]:
     libraries, at = {}, 0
     while at < len(packed):
         name, code = _LENGTHS.unpack_from(packed, at)

@@ -60,7 +60,7 @@ class View(Protocol):
         """Replace all libraries, which have that many functions. Return an error reply if there is no room."""
 
 
-_NO_EXCESS, _EXCESS_OF_TIME, _EXCESS_OF_WRITES, _EXCESS_OF_MEMORY, EXCESS_OF_ROOM = range(5)  # of `Workspace.excess`
+NO_EXCESS, EXCESS_OF_TIME, EXCESS_OF_WRITES, EXCESS_OF_MEMORY, EXCESS_OF_ROOM = range(5)  # of `Workspace.excess`
 
 
 class Outcome(NamedTuple):
@@ -102,10 +102,10 @@ class Engine(Protocol):
     def restart(self) -> None:
         """Drop the interpreter, with the variables of all libraries."""
 
-    def _prepared(self, libraries: Mapping[bytes, bytes]) -> Prepared | None:
+    def prepared(self, libraries: Mapping[bytes, bytes]) -> Prepared | None:
         """Return what is compiled. It has functions only if they are those of these libraries."""
 
-    def _outcome_of(self, result: bytes | BaseException) -> Outcome:
+    def outcome_of(self, result: bytes | BaseException) -> Outcome:
         """Return the outcome of a run of that, from what the interpreter has returned or raised."""
 
 
@@ -139,10 +139,10 @@ class Workspace(Protocol):
     def note_error(self, reply: bytes) -> None:
         """Take the reply to a part of the request, so that it is counted if a limit has caused it."""
 
-    def _is_late(self) -> bool:
+    def is_late(self) -> bool:
         """Return whether the time of the request is up. It counts from the first call, or the start of a long step."""
 
-    def _restart_clock(self) -> None:
+    def restart_clock(self) -> None:
         """Let that time count from the next call."""
 
     def has_written(self) -> bool:

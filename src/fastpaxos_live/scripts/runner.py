@@ -25,9 +25,9 @@ from ..spec.formats import SessionRecord, packing
 from ..spec.limits import SESSION_REPLY_BYTES_MAX, SESSIONS_AT
 from .catalog import Catalog
 from .interface import (
-    _EXCESS_OF_MEMORY,
-    _EXCESS_OF_WRITES,
+    EXCESS_OF_MEMORY,
     EXCESS_OF_ROOM,
+    EXCESS_OF_WRITES,
     Engine,
     Outcome,
     Prepared,
@@ -110,37 +110,37 @@ class Runner:
 
         An empty reply means that it has done nothing, and needs a long step.
         """
-        return self._atomically(self._script, words)
+        return self._atomically(self.script, words)
 
     def run_compound(self, operation: bytes) -> bytes:
         """Do the same for an operation: a command, a MultiOp, or the request of a session."""
-        return self._atomically(self._session if op_code(operation, 0) == spec.OP_SESSION else self._part, operation)
+        return self._atomically(self._session if op_code(operation, 0) == spec.OP_SESSION else self.part, operation)
 
     def list_keys(self, read: bytes, resp: int) -> bytes | None:
         """Execute a read of all keys of a database."""
         return list_keys(self._workspace, read, resp, self._random)
 
-    def _merge_page(self, scan: bytes, page: bytes) -> bytes | None:
+    def merge_page(self, scan: bytes, page: bytes) -> bytes | None:
         # Does the rest of `list_keys` after the compiled core has read a page itself.
         return merge_page(self._workspace, scan, page)
 
     def prepared(self) -> tuple[Prepared | None, bytes | None]:
         """Return what the compiled core can run itself, and the digest of the libraries with those functions."""
         digest, libraries = self._view.catalog.decoded()
-        return None if self._engine is None else self._engine._prepared(libraries), digest
+        return None if self._engine is None else self._engine.prepared(libraries), digest
 
-    def _end_script(self, result: bytes | BaseException) -> bytes:
-        # Does the rest of `_script` after the compiled core has run one itself.
+    def end_script(self, result: bytes | BaseException) -> bytes:
+        # Does the rest of `script` after the compiled core has run one itself.
         engine = self._engine
         assert engine is not None
         engine.cost_max = self._workspace.cost_max
-        return self._reply_of(engine._outcome_of(result), False)
+        return self._reply_of(engine.outcome_of(result), False)
 
-    def _exceeded(self) -> Undone:
+    def exceeded(self) -> Undone:
         workspace = self._workspace
-        if workspace.excess == _EXCESS_OF_WRITES:
+        if workspace.excess == EXCESS_OF_WRITES:
             return Undone(ERR_SCRIPT_WRITES)
-        if workspace.excess == _EXCESS_OF_MEMORY:
+        if workspace.excess == EXCESS_OF_MEMORY:
             return Undone(ERR_OVERSHOOT)
         if workspace.excess == EXCESS_OF_ROOM:
             return Undone(ERR_HUGE)
@@ -165,21 +165,21 @@ class Runner:
         self._workspace.rewind()
         return reply
 
-    def _script(self, words: list[bytes]) -> bytes:
+    def script(self, words: list[bytes]) -> bytes:
         if self._engine is None:
             self._engine = new_engine(**self._options)
             self._engine._must_pause, self._engine.called = self._must_pause, self.called
         workspace = self._workspace
         # At its last try a new library has the interpreter's own limit, in processor time, and not a long step's.
         has_own_limit = words[0].upper() == b"FUNCTION" and (workspace.is_long or not workspace.may_be_long)
-        self._engine.is_late = workspace._is_late if self._options.get("clock") and not has_own_limit else None
+        self._engine.is_late = workspace.is_late if self._options.get("clock") and not has_own_limit else None
         self._engine.cost_max, self._engine.is_long = workspace.cost_max, workspace.is_long
         return self._reply_of(self._engine.run(words, self._view), has_own_limit)
 
     def _must_pause(self) -> bool:
         if self._workspace.may_be_long:
-            return self._workspace._is_late()
-        self._workspace._restart_clock()  # without long steps a pause would refuse the request
+            return self._workspace.is_late()
+        self._workspace.restart_clock()  # without long steps a pause would refuse the request
         return False
 
     def _reply_of(self, outcome: Outcome, has_own_limit: bool) -> bytes:
@@ -191,7 +191,7 @@ class Runner:
             raise Undone(reply)
         is_unfinished = not reply or reply is ERR_RELOADING
         if is_exceeded or is_unfinished or not stands and workspace.is_exceeded and not has_own_limit:
-            raise self._exceeded()
+            raise self.exceeded()
         # An error of the script's own making keeps its writes, whatever its text. Only `import --follow` uses one to
         # take back a step that has failed.
         if not stands or workspace.may_undo and reply.startswith(REFUSALS_BY_LIMITS):
@@ -200,13 +200,13 @@ class Runner:
             raise Undone(ERR_SCRIPT_REPLY)
         return reply
 
-    def _part(self, operation: bytes) -> bytes:
+    def part(self, operation: bytes) -> bytes:
         opcode, workspace = op_code(operation, 0), self._workspace
         if workspace.is_exceeded:
-            raise self._exceeded()
+            raise self.exceeded()
         if opcode == spec.OP_SCRIPT:
             workspace.database = op_database(operation, 0)
-            return self._script([word for word, _ in op_decode(operation, 0).items])
+            return self.script([word for word, _ in op_decode(operation, 0).items])
         if opcode in spec.MULTIOPS:
             return self._multiop(operation)
         if opcode in spec.ON_HISTORY:
@@ -216,19 +216,19 @@ class Runner:
         is_watch = opcode == spec.OP_TEST and operation[17] & spec.TEST_UNCHANGED
         reply = (workspace.on_store if is_watch else workspace.execute)(operation, workspace.resp)
         if reply is None:
-            raise self._exceeded()
+            raise self.exceeded()
         return reply
 
     def _multiop(self, operation: bytes) -> bytes:
         _, flags, arg, _ = op_decode(operation, 0)
         parts, (tests, count, _) = list(op_parts(operation)), op_counts(arg)
-        results = [self._part(test) for test in parts[:tests]]
+        results = [self.part(test) for test in parts[:tests]]
         passed = all(result == integer(1) for result in results)
         if flags & spec.MULTIOP_PLAIN and not passed:
             return null_array(self._workspace.resp)
         replies, size = [], 0
         for part in parts[tests : tests + count] if passed else parts[tests + count :]:
-            replies.append(self._part(part))
+            replies.append(self.part(part))
             self._workspace.note_error(replies[-1])
             size += len(replies[-1])
             if size > spec.REPLY_BYTES_MAX:
@@ -241,7 +241,7 @@ class Runner:
         _, flags, number, [(id, inner)] = op_decode(operation, 0)
         last = workspace.stored(SESSIONS_AT, id)
         is_new = last is not None and number > _RECORD.unpack_from(last)[0]
-        reply = self._atomically(self._part, inner) if is_new else b""
+        reply = self._atomically(self.part, inner) if is_new else b""
         if is_new and (reply == _NEEDS_LONG_STEP or reply.startswith(_NO_MEMORY) and not workspace.has_written()):
             return reply  # these run again with the same number, which a kept error would answer
         kept = reply if len(reply) <= SESSION_REPLY_BYTES_MAX else ERR_NOT_KEPT

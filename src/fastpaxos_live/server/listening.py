@@ -29,7 +29,7 @@ class _NoWayYet(OSError):
     """Where to listen depends on peers whose names or routes this machine does not have yet."""
 
 
-def _when_routed(attempt: Callable[[], _T], on_step: Callable[[], None]) -> _T:
+def when_routed(attempt: Callable[[], _T], on_step: Callable[[], None]) -> _T:
     """Repeat an attempt to find the bindings while it lacks a way to the peers. `on_step` may raise to end the wait."""
     notifier, said = Notifier(), ""
     while True:

@@ -33,7 +33,7 @@ from ..disk.segments import relief_bytes
 from ..disk.snapshots import load_snapshot
 from ..disk.startup import REFUSALS, Started
 from ..host.drain import Drain
-from ..host.exits import AGAIN, STAY_DOWN, Fatal, LevelUnsupported, LogDiverged, Moved, Removed, _NoSpaceToBegin
+from ..host.exits import AGAIN, STAY_DOWN, Fatal, LevelUnsupported, LogDiverged, Moved, NoSpaceToBegin, Removed
 from ..host.host import Host
 from ..host.limits import HostLimits
 from ..interfaces import Config, Replica
@@ -54,10 +54,10 @@ from .files import OsDirectory, warn_of_copy_on_write
 from .footprint import Footprint
 from .json_lines import stderr_as_json
 from .linger import REFUSAL_S, close_gently
-from .listening import _when_routed
+from .listening import when_routed
 from .logging import DisconnectLog, RowLog, configure_logging, drain_stderr, queue_stderr
 from .loopback import Loopback
-from .members import Listening, _prepare_start, at_start, log_differences
+from .members import Listening, at_start, log_differences, prepare_start
 from .memory import choose_pages, give_back, request_bytes, restore_pages, settle
 from .monitors import FullMemory, SlowDisk
 from .peers import losses
@@ -174,14 +174,14 @@ async def serve(
     config = with_password(config)
     config.replica(name)  # a wrong name must not make a secret
     secret = cell_secret(config, new=new)
-    known = _prepare_start(config, name, handshake_key(config.id, secret), core) or known
+    known = prepare_start(config, name, handshake_key(config.id, secret), core) or known
     cell = at_start(config, name, known)
     me, limits, lease = cell.replica(name), config.limits, config.lease
     if (certificates := certificates_of(cell, name)) is not None:
         _keep_fresh(certificates)
     _name_in_log(cell)
     try:  # first, or another machine's --name would claim this one's data directory
-        listening = _when_routed(partial(Listening, cell, me, config.replica(name), stop.check), stop.check)
+        listening = when_routed(partial(Listening, cell, me, config.replica(name), stop.check), stop.check)
     except OSError as error:
         raise ServeError(error.strerror or str(error)) from None
     if level := level_to_raise(cell, name):
@@ -326,7 +326,7 @@ class Process:
         self._losses, self._blockages = losses.Losses(), Blockages(lambda peer: self.links.endpoints_of(peer))
         greeter = host.greeter(cell_terms(config, secret))
         token = secrets.token_bytes(TOKEN_BYTES)
-        greeter._tokens.announce(token, replica._sub_lease_wait())
+        greeter.tokens.announce(token, replica.sub_lease_wait())
         self._watcher = Watcher(self.loop, token)
         host.health.site = site_of(me)
         self.changes = Changes(replica, self.readiness, me.id)
@@ -343,7 +343,7 @@ class Process:
                 certificates=certificates, busy_ms=config.limits.busy_ms)
         except OSError as error:
             raise ServeError(error.strerror or str(error)) from None
-        self.links._use_tokens(self._on_death, self._watcher.set_endpoints)
+        self.links.use_tokens(self._on_death, self._watcher.set_endpoints)
 
         def on_divergence(master: int, instance: int) -> None:
             host.fail(LogDiverged(me.name, service.cell.config.name_of(master), instance, str(me.data)))
@@ -381,7 +381,7 @@ class Process:
             secret=secret, certificates=self._certificates, profile=lambda: self.edge.profile(),
             watch_turns=lambda is_on: self.edge.watch_turns(is_on), stop=self._stop_request.ask,
             send_own=Loopback(self._on_own), send_to_cell=Lines(self._certificates, config.tls_optional),
-            send_dump=Converter(self.me.data, self.host.transfers._pin), io_threads=lambda: self._threads.state(),
+            send_dump=Converter(self.me.data, self.host.transfers.pin), io_threads=lambda: self._threads.state(),
             disk_use=lambda: self._disk.reading)
 
     def _admin(self, replica: Replica, config: CellConfig) -> Admin:
@@ -491,7 +491,7 @@ class Process:
             self.host.start(store, self.lease_us)
         except OSError as error:
             verdict = self.host.disk_failed(error)
-            raise (_NoSpaceToBegin(str(verdict)) if error.errno in EXHAUSTED else verdict) from None
+            raise (NoSpaceToBegin(str(verdict)) if error.errno in EXHAUSTED else verdict) from None
         self.service.start()
         settings = self.service.settings
         settings.restrict("sync-mark", self._check_sync_mark)
@@ -505,7 +505,7 @@ class Process:
         self._poll_losses()
         for listener in self._listeners:
             listener.start()
-            for file in listener._files():
+            for file in listener.files():
                 self.edge.yield_to(file)
 
     def _check_sync_mark(self, value: str) -> None:
@@ -628,7 +628,7 @@ class Process:
         self.links.lost(peer, channel, refused)
 
     def _on_death(self, peer: int, wait_us: int) -> None:
-        self._replica._note_death(peer, wait_us)
+        self._replica.note_death(peer, wait_us)
         self.edge.touch()
 
     def _address(self, conn: int) -> str:

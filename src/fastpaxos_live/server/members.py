@@ -12,7 +12,7 @@ from ..config.settings import ROLES
 from ..cores import load_core
 from ..disk.datadir import DataDirError, lock
 from ..host.relocation import relocate
-from ..host.roster import _newest, _was_added_again, recall
+from ..host.roster import newest_membership, recall, was_added_again
 from ..peers.handshake import Hello, Refused
 from ..peers.seats import Membership, Seat
 from ..text import InputError, parse_address
@@ -35,14 +35,14 @@ def at_start(config: CellConfig, name: str, known: Membership | None = None) -> 
         recalled = recall(directory, config.id, name)
     if recalled is None:
         return config if known is None else with_seats(config, known.present().values())
-    seats = (_newest(recalled.known, known) or recalled.known).present()
+    seats = (newest_membership(recalled.known, known) or recalled.known).present()
     if recalled.own not in seats or seats[recalled.own].name != name:
         seats = {id: seat for id, seat in seats.items() if seat.name != name}
         seats[recalled.own] = written.seat()._replace(id=recalled.own)
     return with_seats(config, sorted(seats.values()))
 
 
-def _prepare_start(config: CellConfig, name: str, key: bytes, core: str) -> Membership | None:
+def prepare_start(config: CellConfig, name: str, key: bytes, core: str) -> Membership | None:
     """Bring a directory's members up to date before a start; return newer ones, if the cell has told any.
 
     Raises DataDirError and LostState.
@@ -67,7 +67,7 @@ def _prepare_start(config: CellConfig, name: str, key: bytes, core: str) -> Memb
     if me is None:  # a removed replica does not start, so only these calls can tell it that it was added again
         heard = (hello.members for hello in map(ask, kept.present().values()) if hello and hello.members)
         newer = (each for each in heard if each[:2] > kept[:2])
-        return next((each for each in newer if _was_added_again(kept, each, recalled.own, name)), None)
+        return next((each for each in newer if was_added_again(kept, each, recalled.own, name)), None)
     # A copy would dial the cell in the log, and take the seat of the original when that is down.
     if me.peer != config.replica(name).seat().peer and (original := ask(me)) and original.name == name:
         with closing(OsDirectory(data)) as directory:

@@ -147,7 +147,7 @@ class Listener:
         for listening in self._sockets:
             self._loop.add_reader(listening.fileno(), self._accept, listening)
 
-    def _files(self) -> list[int]:
+    def files(self) -> list[int]:
         return [listening.fileno() for listening in self._sockets]
 
     def accept_waiting(self) -> None:

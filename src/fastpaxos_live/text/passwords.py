@@ -42,6 +42,6 @@ def _read_once(pipe: str) -> str:
     return read_text(pipe, 4 * PASSWORD_BYTES_MAX)
 
 
-def _is_quoted(password: bytes | None) -> bool:
+def is_quoted(password: bytes | None) -> bool:
     """Return whether a password has quotes around it, which someone may not have meant as a part of it."""
     return password is not None and len(password) > 2 and password[0] == password[-1] and password[0] in b"\"'"

@@ -72,7 +72,7 @@ def test_a_master_that_dies_is_replaced_at_once_though_its_kernel_sends_on(core)
     cell.run(WAY_US // 2)
     del cell.replicas[master]
     for replica in cell.replicas.values():
-        replica._note_death(master, 0)
+        replica.note_death(master, 0)
     cell.held = set(cell.replicas)
     for _ in range(2 * BEAT_US // 1000):
         for id in cell.replicas:

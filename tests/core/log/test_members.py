@@ -4,11 +4,11 @@ import pytest
 from tests.kit.hand import CELL_ID, LEASE_US, Cell, config
 
 from fastpaxos_live.codec.frames import (
-    _members_founding,
     frame_encode,
     group_encode,
     members_are_sound,
     members_decode,
+    members_founding,
     value_encode,
 )
 from fastpaxos_live.cores import load_core
@@ -138,7 +138,7 @@ def test_a_cell_keeps_the_founding_of_its_first_master(core: str) -> None:
     cell.stop(first)
     lose_disk(cell, first, 77, 0)
     cell.until(lambda: votes(cell, first), PATIENCE)
-    assert {_members_founding(cell.replicas[me].members()) for me in cell.ids} == {500 + first}
+    assert {members_founding(cell.replicas[me].members()) for me in cell.ids} == {500 + first}
 
 
 def test_a_disk_that_is_lost_before_all_were_named(core: str) -> None:

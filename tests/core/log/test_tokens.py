@@ -18,7 +18,7 @@ def start(core, **settings):
 
 def die(cell, master):
     """As a large process does: its connections stay open."""
-    return cell.replicas.pop(master)._sub_lease_wait()
+    return cell.replicas.pop(master).sub_lease_wait()
 
 
 def pause_us(cell):
@@ -31,7 +31,7 @@ def pause_us(cell):
 def test_one_peer_that_gets_the_token_is_enough(core, told):
     cell, master = start(core)
     wait_us = die(cell, master)
-    cell.replicas[cell.others(master)[told]]._note_death(master, wait_us)
+    cell.replicas[cell.others(master)[told]].note_death(master, wait_us)
     assert pause_us(cell) < QUICK_US
 
 
@@ -41,7 +41,7 @@ def test_a_late_heartbeat_of_the_dead_renews_nothing(core):
     die(cell, master)
     cell.held = set(cell.replicas)
     for id in cell.replicas:
-        cell.replicas[id]._note_death(master, 0)
+        cell.replicas[id].note_death(master, 0)
     cell.step()
     late = frame_encode(CELL_ID, HEARTBEAT, master, 1, number=heartbeat.number, sent=heartbeat.sent, extra=LEASE_US)
     for id in cell.replicas:
@@ -58,7 +58,7 @@ def test_the_token_of_one_master_leaves_the_grant_of_the_one_before(core):
     number = status["promised"] + (1 << 24) & ~0xFF0000 | successor << 16
     cell.feed(follower, successor, 0, frame_encode(CELL_ID, ENLIST, successor, 1, number=number))
     cell.feed(follower, successor, 0, frame_encode(CELL_ID, HEARTBEAT, successor, 1, number=number, extra=LEASE_US))
-    cell.replicas[follower]._note_death(successor, 0)
+    cell.replicas[follower].note_death(successor, 0)
     cell.step()
     assert cell.sent(GONE) and cell.replicas[follower].status()["granted_us"] == status["granted_us"]
 
@@ -67,7 +67,7 @@ def test_the_sub_leases_of_the_dead_are_waited_for(core):
     cell, master = start(core, sub_leases=True)
     assert die(cell, master) == LEASE_MASTER_US // 2
     for id in cell.replicas:
-        cell.replicas[id]._note_death(master, LEASE_MASTER_US // 2)
+        cell.replicas[id].note_death(master, LEASE_MASTER_US // 2)
     cell.until(lambda: cell.sent(PREVOTE))
     assert not any(replica.status()["sub_lease_us_left"] for replica in cell.replicas.values())
     assert pause_us(cell) < QUICK_US
@@ -80,7 +80,7 @@ def test_the_death_of_a_follower_or_of_a_candidate_changes_nothing(core):
     cell.feed(other, follower, 0, frame_encode(CELL_ID, PREVOTE, follower, 1, number=number))
     die(cell, follower)
     for id in cell.replicas:
-        cell.replicas[id]._note_death(follower, 0)
+        cell.replicas[id].note_death(follower, 0)
     cell.run(100_000)
     assert cell.serving() == [master] and not cell.sent(GONE)
 
@@ -91,7 +91,7 @@ def test_a_prevote_gives_a_token_no_number(core):
     follower = cell.others(master)[0]
     promised = cell.replicas[follower].status()["promised"]
     cell.feed(follower, master, 0, frame_encode(CELL_ID, PREVOTE, master, 1, number=promised + (1 << 24)))
-    cell.replicas[follower]._note_death(master, die(cell, master))
+    cell.replicas[follower].note_death(master, die(cell, master))
     cell.step()
     assert {sent.frame.number for sent in cell.sent(GONE)} == {promised}
 
@@ -102,7 +102,7 @@ def test_the_token_of_a_process_says_nothing_of_the_one_before(core):
     cell.isolate(master)
     for id in cell.others(master):
         cell.replicas[id].open_peer(master, 0)
-        cell.replicas[id]._note_death(master, 0)
+        cell.replicas[id].note_death(master, 0)
     cell.run(LEASE_MASTER_US - 100_000)
     assert cell.serving() == [master] and not cell.sent(GONE)
 

@@ -145,13 +145,13 @@ def test_requests_for_slots_that_are_about_to_arrive_wait(core):
 
 def test_held_writes_wait_and_reads_go_on(core):
     cell = Owner(core)
-    cell.replica._hold_writes(True)
+    cell.replica.hold_writes(True)
     cell.replica.open_client(9)
     cell.post("INCR {m}", f"{ANY} 0 INCR a", conn=9)
     cell.run(10_000)
     assert cell.say("GET {m}") == [None]
     assert cell.give(stamp=cell.state.stamp) == PHASE_SWEEPING
-    cell.replica._hold_writes(False)
+    cell.replica.hold_writes(False)
     assert cell.answers(2, 9) == [MOVED, 1]
 
 
@@ -159,7 +159,7 @@ def test_held_writes_wait_and_reads_go_on(core):
 def test_a_field_that_expires_while_writes_are_held_does_not_void_the_gift(core, read, reply):
     cell = Owner(core)
     cell.say("HSET h f v g v", "HPEXPIRE h 20 FIELDS 1 f")
-    cell.replica._hold_writes(True)
+    cell.replica.hold_writes(True)
     stamp = cell.state.stamp
     cell.run(30_000)
     cell.post(read)
@@ -172,7 +172,7 @@ def test_only_plain_messages_of_own_clients_are_relayed(core):
     cell = Owner(core)
     cell.replica.set_audience(lambda channel, flags: (1, 0), True)
     cell.say("PUBLISH news 1", "SPUBLISH shard 2")
-    cell.replica._publish(b"far", b"3")
+    cell.replica.publish(b"far", b"3")
     cell.step()
     notices = cell.replica.drain_notices()
     assert [(one.key, one.data) for one in notices if one.kind == pushes.NOTICE_RELAY] == [(b"news", b"1")]
@@ -235,10 +235,10 @@ def test_a_step_counts_only_in_its_place(core):
     before, gift = cell.state, Step(STEP_MAP, map_with(THEIRS))
     cell.take(Step())
     for steps in before.steps, before.steps + 2:
-        cell.replica._propose_steps(steps_encode(before._replace(steps=steps), [gift]))
+        cell.replica.propose_steps(steps_encode(before._replace(steps=steps), [gift]))
         cell.run(5_000)
         assert (cell.state.steps, cell.say("GET {m}")) == (before.steps + 1, [None])
-    cell.replica._propose_steps(steps_encode(cell.state._replace(phase=PHASE_READY), [gift]))
+    cell.replica.propose_steps(steps_encode(cell.state._replace(phase=PHASE_READY), [gift]))
     cell.run(5_000)
     assert (cell.state.steps, cell.say("GET {m}")) == (before.steps + 2, [None])
 
@@ -255,10 +255,10 @@ def test_a_write_after_the_stamp_voids_a_gift(core):
 def test_steps_and_the_hold_end_with_the_mastership(core):
     cell = Owner(core, OWN, 3)
     old = cell.replica
-    old._hold_writes(True)
+    old.hold_writes(True)
     cell.isolate(cell.me)
     for _ in range(8):  # more than the window takes
-        old._propose_steps(steps_encode(cell.state, [Step(STEP_MAP, map_with(THEIRS))]))
+        old.propose_steps(steps_encode(cell.state, [Step(STEP_MAP, map_with(THEIRS))]))
         cell.step()
     cell.master(*cell.others(cell.me))
     cell.cut.clear()
@@ -274,9 +274,9 @@ def test_malformed_steps_are_not_proposed(core):
     others = [good[:-1], good + b"\0", op_encode(OP_DEL, 0, 0, [(b"a", b"")])]
     for steps in *(steps_encode(cell.state, [Step(), step]) for step in wrong), *others:
         with pytest.raises(ValueError, match="no steps"):
-            cell.replica._propose_steps(steps)
+            cell.replica.propose_steps(steps)
     with pytest.raises(ValueError, match="each slot"):
-        cell.replica._begin_export(WANTED[1:], 1000)
+        cell.replica.begin_export(WANTED[1:], 1000)
     cell.run(5_000)
     assert cell.state.steps == 1
 

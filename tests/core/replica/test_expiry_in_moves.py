@@ -33,7 +33,7 @@ def pass_time(cell, until_ms):
 
 def copy(source, target):
     target.load(*source.export())
-    source.replica._end_export()
+    source.replica.end_export()
     target.set_map(AWAITED, PHASE_READY)
 
 

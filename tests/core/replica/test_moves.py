@@ -140,7 +140,7 @@ def test_steady_writes_at_the_target_do_not_keep_out_a_large_value(core):
     source.say(f"SETRANGE {{m}} {size - 1} x")
     [part], before = source.export(), target.state
     target.post("INCR own")
-    target.replica._propose_steps(steps_encode(before, [part]))
+    target.replica.propose_steps(steps_encode(before, [part]))
     for _ in range(20):
         target.step()
         target.post("INCR own")
@@ -226,11 +226,11 @@ def test_evictions_at_the_source_reach_the_target(core):
 def test_the_source_evicts_nothing_while_it_holds_writes(core):
     cell = Owner(core, eviction=POLICIES["allkeys-random"])
     cell.say(*(f"SET {{m}}{at} {VALUE}" for at in range(60)))
-    cell.replica._hold_writes(True)
+    cell.replica.hold_writes(True)
     cell.replica.limit_memory(50_000)
     cell.take(Step())
     assert cell.keys() == 60
-    cell.replica._hold_writes(False)
+    cell.replica.hold_writes(False)
     cell.until(lambda: cell.keys() < 50, 500_000)
 
 
@@ -293,14 +293,14 @@ def test_an_export_and_a_snapshot_exclude_each_other(core):
     cell = Owner(core)
     cell.say("SET {m} 1")
     snapshot = cell.snapshot()
-    assert not cell.replica._begin_export(WANTED, 1000)
+    assert not cell.replica.begin_export(WANTED, 1000)
     assert len([*snapshot]) > 2
     parts = cell.export()
     assert cell.replica.begin_snapshot() is None
     cell.replica.end_snapshot()  # which is not the export's
     assert [part.keys for part in parts] == [1]
     snapshot = cell.snapshot()
-    cell.replica._end_export()  # nor the reverse
+    cell.replica.end_export()  # nor the reverse
     cell.restart(snapshot)
     assert cell.say("GET {m}") == ["1"]
 
@@ -415,8 +415,8 @@ def test_an_export_takes_a_step_for_each_database_with_keys_and_the_next_one_nee
     source = Owner(core)
     _succeed(source, "SET staying 1", "SELECT 3", "SET {m}moving 1", "SELECT 5", "SET staying 1")
     for _ in range(2):
-        assert source.replica._begin_export(WANTED, 1 << 20)
-        steps = [source.replica._step_export() for _ in range(3)]
+        assert source.replica.begin_export(WANTED, 1 << 20)
+        steps = [source.replica.step_export() for _ in range(3)]
         assert [(state, database, keys) for state, _, database, keys, _ in steps] == [
             (SNAPSHOT_MORE, 0, 0), (SNAPSHOT_MORE, 3, 1), (SNAPSHOT_LAST, 5, 0)]
-        source.replica._end_export()
+        source.replica.end_export()

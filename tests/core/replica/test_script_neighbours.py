@@ -186,7 +186,7 @@ def test_a_reader_that_comes_while_the_copies_are_in_use_waits_for_their_batch(c
 
 def test_a_script_does_not_see_a_write_whose_slot_has_left_during_the_drain(core):
     cell = Owner(core, replicas=3, window=1)
-    cell.replica._propose_steps(steps_encode(cell.state, [Step(STEP_MAP, map_with(THEIRS))]))
+    cell.replica.propose_steps(steps_encode(cell.state, [Step(STEP_MAP, map_with(THEIRS))]))
     before = cell.replica.highest()
     cell.until(lambda: cell.replica.highest() > before)
     cell.post("SET {m}k 1", script(ANY, "0 DBSIZE"))

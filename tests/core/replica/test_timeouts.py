@@ -22,7 +22,7 @@ def outlast_the_timeout(cell):
 @WRITES
 def test_a_slot_that_is_leaving(core, where, write):
     cell = Owner(core, replicas=3, write_timeout_us=5 * TIMEOUT_US)
-    cell.replica._hold_writes(True)
+    cell.replica.hold_writes(True)
     assert cell.say(write, "GET {m}", at=cell.place(where)) == [refusal("a move of slots did not end"), None]
 
 

@@ -220,10 +220,10 @@ cdef class LogInterface:
         self.check(peer, 0)
         log_meet(self.log, peer, disk_id, begun)
 
-    def _sub_lease_wait(self) -> int:
+    def sub_lease_wait(self) -> int:
         return log_sub_lease_wait(self.log)
 
-    def _note_death(self, uint32_t peer, uint64_t wait_us):
+    def note_death(self, uint32_t peer, uint64_t wait_us):
         self.check(peer, 0)
         log_note_death(self.log, peer, wait_us)
 

@@ -25,7 +25,7 @@ cdef bytes runner_run(Workspace workspace, const char *op):
 cdef bytes runner_part(Workspace workspace, const char *op):
     cdef uint8_t opcode = db_op_code(op)
     if workspace.is_exceeded or ON_HISTORY[opcode] or (MULTIOPS[opcode] and not db_op_flags(op) & MULTIOP_PLAIN):
-        return workspace.delegate(workspace.runner._part, op[:db_op_size(op)])
+        return workspace.delegate(workspace.runner.part, op[:db_op_size(op)])
     if opcode == OP_SCRIPT:
         return runner_script(workspace, op)
     if MULTIOPS[opcode]:
@@ -37,7 +37,7 @@ cdef bytes runner_part(Workspace workspace, const char *op):
             return workspace.take_reply()
     elif workspace.execute_at(op, workspace.resp):
         return workspace.take_reply()
-    raise workspace.runner._exceeded()
+    raise workspace.runner.exceeded()
 
 
 cdef bytes runner_transaction(Workspace workspace, const char *op):
@@ -98,14 +98,14 @@ cdef bytes runner_script(Workspace workspace, const char *op):
     workspace.database = db_op_database(op)
     routine = runner_begin(workspace, op, &run)   # keeps the name alive
     if routine is None:
-        return workspace.delegate(workspace.runner._script, workspace_words(op))
+        return workspace.delegate(workspace.runner.script, workspace_words(op))
     try:
         reply = workspace.direct(workspace.interpreter, &run, workspace, workspace.is_overdue)
     except BaseException as error:
-        return workspace.delegate(workspace.runner._end_script, error)
+        return workspace.delegate(workspace.runner.end_script, error)
     log_lap_script(&workspace.replica.log, run.name)
     if workspace.is_exceeded or len(reply) > REPLY_BYTES_MAX or (workspace.may_undo and reply.startswith(b"-")):
-        return workspace.delegate(workspace.runner._end_script, reply)
+        return workspace.delegate(workspace.runner.end_script, reply)
     workspace.charge(
         workspace.run_ns + <uint64_t>run.steps * workspace.step_ns + COST_SCRIPT
         + (<uint64_t>COST_COPIED_KIB * len(reply) >> 10))

@@ -360,7 +360,7 @@ cdef class Workspace:
         if (<const char *>reply)[0] == c'-':
             self.caught |= <uint32_t>1 << refusal_limit_of(reply, len(reply))
 
-    def _restart_clock(self):
+    def restart_clock(self):
         self.deadline = 0
 
     cpdef bint charge(self, uint64_t cost) noexcept:
@@ -470,7 +470,7 @@ cdef class Workspace:
             return False
         if self.reply.data[0] == c'-' or not self.lists_named_key(db_op_database(scan)):
             return True
-        return self.say(self.runner._merge_page(scan[:db_op_size(scan)], self.take_reply()))
+        return self.say(self.runner.merge_page(scan[:db_op_size(scan)], self.take_reply()))
 
     cdef bint lists_named_key(self, uint32_t database) noexcept:
         # Whether the page of a SCAN in `reply` has a key that the batch has named.

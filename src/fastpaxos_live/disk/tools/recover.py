@@ -12,13 +12,13 @@ from contextlib import closing
 
 import msgspec
 
-from ...codec.frames import _members_founding, members_decode, members_encode, members_managed
+from ...codec.frames import members_decode, members_encode, members_founding, members_managed
 from ...codec.stamps import EPOCHS, epoch_at
 from ...peers.lineage import RANDOM_BITS, founding_of
 from ...peers.seats import Membership, Seat, membership_lines, seat_of
 from ...spec.formats import RETURNING, VOTER
 from ...spec.levels import LEVEL_STAMPS
-from ..datadir import Meta, _write_members, read_fields, read_meta, write_meta
+from ..datadir import Meta, read_fields, read_meta, write_members, write_meta
 from ..files import UNFINISHED, Directory
 from ..groups import learned_group, members_value, read_file
 from ..names import MEMBERS, META, snapshot_instance, split_name
@@ -71,7 +71,7 @@ def salvage(directory: Directory, log: FoundLog, generation: int, boot_id: str, 
     if not (value := _managed_value(log, incarnation, moved)):
         remove_members(directory)
         disks = {meta.replica_id: meta.disk_id}
-        founding = _members_founding(log.members)
+        founding = members_founding(log.members)
         value = members_value(meta.cell_id, log.epoch + EPOCHS, incarnation, disks, meta.level, founding)
     storage.write(log.position, learned_group(
         meta, incarnation, log.position, log.promised, [(log.instances + 1, value)]))
@@ -89,7 +89,7 @@ def _record(directory: Directory, meta: Meta, instance: int, value: bytes) -> No
         seats = tuple(map(seat_of, members_decode(value)))
         known = Membership(meta.generation, instance, seats, founders, founding_of(value))
         former = [each for each in fields.get("former", []) if all(each != seat.peer for seat in seats)]
-        _write_members(directory, meta, founders, membership_lines(known), former, fields.get("configured", ""))
+        write_members(directory, meta, founders, membership_lines(known), former, fields.get("configured", ""))
 
 
 def _managed_value(log: FoundLog, incarnation: int, moved: Sequence[Seat]) -> bytes:
@@ -106,7 +106,7 @@ def _managed_value(log: FoundLog, incarnation: int, moved: Sequence[Seat]) -> by
             members[at] = members[at]._replace(out=VOTER, incarnation=incarnation, disk_id=meta.disk_id)
         elif member.standing == VOTER:
             members[at] = members[at]._replace(out=RETURNING, disk_id=0)
-    return members_encode(meta.cell_id, log.epoch + EPOCHS, members, meta.level, True, _members_founding(log.members))
+    return members_encode(meta.cell_id, log.epoch + EPOCHS, members, meta.level, True, members_founding(log.members))
 
 
 def _put_in_use(directory: Directory, log: FoundLog, meta: Meta) -> None:

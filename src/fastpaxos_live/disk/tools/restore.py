@@ -12,7 +12,7 @@ from collections.abc import Callable, Iterable, Mapping, Sequence
 from contextlib import closing, suppress
 from functools import partial
 
-from ...codec.frames import _members_founding, members_decode, value_level
+from ...codec.frames import members_decode, members_founding, value_level
 from ...codec.stamps import EPOCHS, epoch_at
 from ...peers.lineage import RANDOM_BITS, is_restored, restored_disk_id
 from ...peers.seats import Seat, membership_of, seat_of
@@ -229,7 +229,7 @@ def fill(
         begins=Beginning(0, handle.instance, handle.history, handle.members.hex()), origin=handle.history)
     incarnation = 1 + max(member.incarnation for member in members_decode(handle.members))
     number = (handle.opened >> 24) + 1 << 24 | meta.replica_id << 16 | incarnation
-    founding = _members_founding(handle.members)
+    founding = members_founding(handle.members)
     chosen = [(handle.instance + 1, members_value(meta.cell_id, epoch, incarnation, disks, level, founding))]
     accepted = members_value(meta.cell_id, own_epoch, incarnation, disks, level, founding) if own_epoch else b""
     with closing(Storage(directory, meta.segment_header(), fresh=True)) as storage:

@@ -86,7 +86,7 @@ class Agent:
 
     def listen_to(self, hub: Hub) -> None:
         """Take the core's notices about the cluster."""
-        hub._on_cluster, hub._on_relay, hub.on_overflow = self.on_notice, self.on_message, self._on_overflow
+        hub.on_cluster, hub.on_relay, hub.on_overflow = self.on_notice, self.on_message, self._on_overflow
 
     def describe(self) -> Cell:
         """Return this cell, with its master first, or else its last one."""
@@ -163,7 +163,7 @@ class Agent:
         return View(
             self.describe(), state and state.map, core.phase, core.is_suspended, core.stamp, core.epoch,
             replica.levels().current, replica.status()["keys"], memory["store"], memory["limit"],
-            master.target.progress, self.silent(), self._context._lacks_space(), master.callers(),
+            master.target.progress, self.silent(), self._context.lacks_space(), master.callers(),
             master.awaits_callers())
 
     async def _answer_tool(self, master: _Master, request: calls.Request) -> None:
@@ -177,7 +177,7 @@ class Agent:
                 raise Refusal(calls.NO_LEASE)
             return
         is_new_work = isinstance(request, calls.Pull | calls.Create | calls.Join)
-        if reign.is_short_of_space() or is_new_work and self._context._lacks_space():
+        if reign.is_short_of_space() or is_new_work and self._context.lacks_space():
             raise Refusal(calls.DISK_FULL)
         if is_new_work and self._replica.cluster_state().is_following:
             raise Refusal(calls.FOLLOWING)

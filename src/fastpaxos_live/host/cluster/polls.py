@@ -286,7 +286,7 @@ class Polls:
         if has_gap := polled.has_gap or poll.epoch > 0 and polled.serial - len(polled.messages) > had:
             self._reign.replica.skip_messages()
         for channel, message in polled.messages:
-            self._reign.replica._publish(channel, message)
+            self._reign.replica.publish(channel, message)
         if has_gap or polled.messages:
             self._reign.context.touch()
 

@@ -126,7 +126,7 @@ class Reign:
     def is_short_of_space(self) -> bool:
         """Return whether a step may be waiting for disk space, so that further requests would pile up behind it."""
         # A disk counts as full while its log still has room, so one step may try.
-        return self.replica.cluster_state().steps < self._proposed and self.context._lacks_space()
+        return self.replica.cluster_state().steps < self._proposed and self.context.lacks_space()
 
     async def settled(self) -> State | None:
         """Return the state, once no step is under way."""
@@ -145,7 +145,7 @@ class Reign:
         core = self.replica.cluster_state()
         assert core.steps >= self._proposed, "a step must be computed from a settled state"
         last = self._proposed = core.steps + len(steps)
-        self.replica._propose_steps(steps_encode(core, [*steps]))
+        self.replica.propose_steps(steps_encode(core, [*steps]))
         self.context.touch()
         while self.replica.cluster_state().steps < last:
             await self.change()

@@ -55,14 +55,14 @@ class _Stream:
     def end(self, error: str) -> None:
         if not self.error:
             self.error, self._reign.is_ending_stream = error, False
-            self._replica._end_export()
+            self._replica.end_export()
             self._hold(False)
             self._reign.wake()
 
     def _hold(self, is_on: bool) -> None:
         if is_on != (self.held_at is not None):
             self.held_at = self._reign.context.now() if is_on else None
-            self._replica._hold_writes(is_on)
+            self._replica.hold_writes(is_on)
             self._reign.context.touch()
 
     def _check(self) -> None:
@@ -89,7 +89,7 @@ class _Stream:
         steps, room = [], self._limits.move_part_bytes
         until = self._reign.context.now() + self._limits.cluster_call_s / 4  # few keys of a large table may be wanted
         while self._is_copying and room > 0 and self._reign.context.now() < until:
-            (state, _, database, keys, chunk), _ = self._reign.context.runtime.timed(self._replica._step_export)
+            (state, _, database, keys, chunk), _ = self._reign.context.runtime.timed(self._replica.step_export)
             if state == SNAPSHOT_GIVEN_UP:
                 self.end("TRYAGAIN the source has found a memory fault")
             if chunk:
@@ -112,7 +112,7 @@ class _Stream:
             reign.is_ending_stream = True
             await reign.make(Step())  # behind all writes under way
             self._check()
-        writes = self._replica._take_writes(part_bytes * (1 + reign.is_ending_stream))
+        writes = self._replica.take_writes(part_bytes * (1 + reign.is_ending_stream))
         if not reign.is_ending_stream:
             self._allowed -= len(writes) // 2
             self._hold(self._replica.cluster_state().queued_bytes > self._allowed)
@@ -137,7 +137,7 @@ class Source:
 
     async def begin(self, request: Begin) -> int:
         reign, limits = self._reign, self._reign.limits
-        if reign.context._lacks_space():
+        if reign.context.lacks_space():
             raise Refusal(_FULL)
         state = await reign.state()
         if not are_runs(request.slots) or owners(state.map.ranges, request.slots) != {state.map.own}:
@@ -150,10 +150,10 @@ class Source:
         limit = reign.replica.memory()["limit"]
         budget = min(limits.move_bytes, max(limit // 8, limits.move_bytes // 16) if limit else limits.move_bytes)
         budget += limits.move_value_bytes  # a change of one bit keeps all of a value, and a slot can't be divided
-        if not reign.replica._begin_export(bytes(wanted), 2 * budget):
-            reign.context._move_waits_until = reign.context.now() + limits.move_silence_s / 2
+        if not reign.replica.begin_export(bytes(wanted), 2 * budget):
+            reign.context.move_waits_until = reign.context.now() + limits.move_silence_s / 2
             raise Refusal("TRYAGAIN the source is writing a snapshot")
-        reign.context._move_waits_until = 0.0
+        reign.context.move_waits_until = 0.0
         self._stream = _Stream(reign, request.move, budget, self._lease_s)
         reign.spawn(self._stream.watch)
         return self._stream.id

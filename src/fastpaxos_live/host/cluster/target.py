@@ -166,7 +166,7 @@ class Target:
             cursor, found = 0, b""
             while True:
                 await sleep(0)
-                cursor, keys = self._replica._foreign_keys(database, cursor)
+                cursor, keys = self._replica.foreign_keys(database, cursor)
                 found += keys
                 if found and (not cursor or len(found) >= self._limits.move_part_bytes // 8):
                     await reign.settled()

@@ -54,13 +54,13 @@ cdef class CompiledHub:
     cdef Buf text             # the push that is being made
 
     def __init__(self, hub):
-        self.hub, self.replica, self.outlets, self.audience = hub, hub._replica, hub.outlets, hub.audience
+        self.hub, self.replica, self.outlets, self.audience = hub, hub.replica, hub.outlets, hub.audience
         self.channels, self.keyspace, self.tracking = hub.channels, hub.keyspace, hub.tracking
         self.patterns, self.receivers, self.totals = hub.audience.patterns, hub.channels.receivers, hub.audience.totals
-        self.listeners, self.modes, self.by_prefix = hub.outlets.listeners, hub.tracking.modes, self.patterns._by_prefix
+        self.listeners, self.modes, self.by_prefix = hub.outlets.listeners, hub.tracking.modes, self.patterns.by_prefix
         self.under_way, self.table, self.counter = hub.channels.under_way, hub.tracking.table, self.count
-        self.pattern_lengths, self.prefix_lengths = <dict>self.patterns._lengths, <dict>self.tracking._lengths
-        self.notices = hub._notices
+        self.pattern_lengths, self.prefix_lengths = <dict>self.patterns.lengths, <dict>self.tracking.lengths
+        self.notices = hub.notices
 
     def __dealloc__(self):
         free(self.text.data)
@@ -70,18 +70,18 @@ cdef class CompiledHub:
         cdef dict totals = <dict>self.totals[PATTERN]
         cdef int64_t work = 0, before
         if totals and not flags & PUBLISH_SHARD:
-            before = self.audience._matched
+            before = self.audience.matched
             found = matching(self, channel, totals, <int64_t>audience.MATCHING_WORK_MAX - before, &work)
             if found is None or not before:   # the first message of a turn schedules its end
                 return self.audience.count(channel, flags)
             for text in found:
                 receivers += <int64_t>totals[text]
-            self.audience._matched = before + work
+            self.audience.matched = before + work
             self.patterns.work += work
         return receivers, COUNT_WORK + RECEIVER_WORK * receivers + work
 
     def step(self, int64_t work):
-        cdef bytes packed = b"" if self.notices else self.replica._drain_packed_notices()
+        cdef bytes packed = b"" if self.notices else self.replica.drain_packed_notices()
         cdef const char *at = packed
         cdef const char *end = at + len(packed)
         self.most = self.outlets.work + self.patterns.work + work
@@ -96,11 +96,11 @@ cdef class CompiledHub:
                 continue
             kind, conn, detail, database, key, data = notice = self.notices.popleft()
             if not self.take(kind, conn, detail, database, key, data):
-                self.leave_to(self.hub._take, notice)
+                self.leave_to(self.hub.take, notice)
         self.settle()
         if self.text.capacity > GATHERED_BYTES_MAX:
             buf_leave(&self.text)
-        if self.is_delivering or self.notices or self.tracking._broadcast or self.table and is_too_large(self):
+        if self.is_delivering or self.notices or self.tracking.to_broadcast or self.table and is_too_large(self):
             return False
         flush(self)
         return not self.outlets.were_cut
@@ -116,7 +116,7 @@ cdef class CompiledHub:
             one.kind, one.conn, one.detail, one.database, key[:one.key_size], (key + one.key_size)[:one.data_size])
 
     cdef bint take(self, int kind, uint32_t conn, int detail, int database, bytes key, bytes data) except -1:
-        # `Hub._take`. Return False, and do nothing, for an unusual notice.
+        # `Hub.take`. Return False, and do nothing, for an unusual notice.
         if kind == NOTICE_MESSAGE:
             deliver(self, key, data, SHARD if detail & PUBLISH_SHARD else CHANNEL)
         elif kind == NOTICE_CHANGE and not WITHOUT_KEY[<uint8_t>detail] and not self.is_swapping:
@@ -130,8 +130,8 @@ cdef class CompiledHub:
 
     cdef int look(self) except -1:
         self.left = self.most - <int64_t>self.outlets.work - <int64_t>self.patterns.work
-        self.is_delivering, self.is_swapping = self.under_way, self.modes and self.tracking._is_swapping
-        self.events, self.letters = self.keyspace.events, self.keyspace._letters
+        self.is_delivering, self.is_swapping = self.under_way, self.modes and self.tracking.is_swapping
+        self.events, self.letters = self.keyspace.events, self.keyspace.letters
         return 0
 
     cdef int leave_to(self, method, arguments) except -1:

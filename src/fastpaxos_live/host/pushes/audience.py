@@ -72,12 +72,12 @@ class Audience:
         self.totals: tuple[dict[bytes, int], ...] = ({}, {}, {}, {})  # by kind
         self.patterns = Patterns()
         self.own: dict[Name, int] = {}
-        self._changes = 0  # of `own`
-        self._sent: dict[int, _Sent] = {}
+        self.changes = 0  # of `own`
+        self.sent: dict[int, _Sent] = {}
         self._heard: dict[int, _Heard] = {}
         self._waiting: deque[tuple[int, int, Callable[[], None]]] = deque()  # for which peer, and how many changes
         self.is_ticking = False
-        self._matched = 0  # work of this turn
+        self.matched = 0  # work of this turn
 
     def count(self, channel: bytes, flags: int) -> tuple[int, int]:
         """See `interfaces.ReplicaDriver.set_audience`."""
@@ -85,17 +85,17 @@ class Audience:
             receivers = self.totals[SHARD].get(channel, 0)
             return receivers, COUNT_WORK + RECEIVER_WORK * receivers
         receivers, work = self.totals[CHANNEL].get(channel, 0), 0
-        if (totals := self.totals[PATTERN]) and (left := MATCHING_WORK_MAX - self._matched) > 0:
-            if not self._matched:
+        if (totals := self.totals[PATTERN]) and (left := MATCHING_WORK_MAX - self.matched) > 0:
+            if not self.matched:
                 self._driver.call_later(0, self._end_turn)
             before = self.patterns.work
             receivers += sum(totals[pattern] for pattern in self.patterns.matching(channel, left))
             work = self.patterns.work - before
-            self._matched += work
+            self.matched += work
         return receivers, COUNT_WORK + RECEIVER_WORK * receivers + work
 
     def _end_turn(self) -> None:
-        self._matched = 0
+        self.matched = 0
 
     def _set(self, counts: dict[Name, int], name: Name, count: int) -> None:
         kind, text = name
@@ -116,27 +116,27 @@ class Audience:
     def change(self, name: Name, more: int) -> None:
         """Change a number of this replica. `report` must follow."""
         self._set(self.own, name, self.own.get(name, 0) + more)
-        self._changes += 1
-        for sent in self._sent.values():
+        self.changes += 1
+        for sent in self.sent.values():
             sent.changed[name] = None
 
     def report(self, then: Callable[[], None] | None = None) -> None:
         """Report the changes. Call `then` once the master counts them, or soon if it does not answer."""
         driver, status = self._driver, self._driver.replica.status()
         for peer in status["linked"]:
-            if peer not in self._sent and self.own and peer != driver.replica_id:
+            if peer not in self.sent and self.own and peer != driver.replica_id:
                 self._begin(peer)
-            if (sent := self._sent.get(peer)) and sent.changed and sent.part is None:
+            if (sent := self.sent.get(peer)) and sent.changed and sent.part is None:
                 self._send_next(peer, sent)
         self._keep_ticking()
         if then is None:
             return
         master, patience_s = status["master"], driver.limits.audience_wait_s
-        sent = self._sent.get(master)
+        sent = self.sent.get(master)
         if sent is None or sent.part is None or driver.now() > sent.begun_at + patience_s:
             then()
             return
-        self._waiting.append(waiter := (master, self._changes, then))
+        self._waiting.append(waiter := (master, self.changes, then))
         driver.call_later(patience_s, lambda: self._release(waiter))
 
     def _release(self, waiter: tuple[int, int, Callable[[], None]]) -> None:
@@ -145,7 +145,7 @@ class Audience:
             waiter[2]()
 
     def _begin(self, peer: int) -> _Sent:
-        sent = self._sent[peer] = _Sent(self._driver.random_id() >> 2, dict.fromkeys(self.own))
+        sent = self.sent[peer] = _Sent(self._driver.random_id() >> 2, dict.fromkeys(self.own))
         return sent
 
     def _send_next(self, peer: int, sent: _Sent) -> None:
@@ -155,7 +155,7 @@ class Audience:
             counts.append((*name, self.own.get(name, 0)))
             size += 16 + len(name[1])
         sent.part, sent.begun_at = msgspec.msgpack.encode(counts), self._driver.now()
-        sent.covers = sent.known if sent.changed else self._changes
+        sent.covers = sent.known if sent.changed else self.changes
         self._send(peer, sent.id, sent.number, PART, sent.part)
 
     def _send(self, peer: int, id: int, number: int, what: int, payload: bytes = b"") -> None:
@@ -178,7 +178,7 @@ class Audience:
         id, number, what, payload = frame
         if what == PART:
             self._on_part(peer, id, number, payload)
-        elif (sent := self._sent.get(peer)) and sent.part is not None and (id, number) == (sent.id, sent.number):
+        elif (sent := self.sent.get(peer)) and sent.part is not None and (id, number) == (sent.id, sent.number):
             self._on_answer(peer, sent, what)
 
     def _on_part(self, peer: int, id: int, number: int, payload: bytes) -> None:
@@ -216,7 +216,7 @@ class Audience:
 
     # --- time
     def _keep_ticking(self) -> None:
-        if not self.is_ticking and (self.own or self._sent or self._heard):
+        if not self.is_ticking and (self.own or self.sent or self._heard):
             self.is_ticking = True
             self._driver.call_later(self._driver.limits.facts_s, self._tick)
 
@@ -225,10 +225,10 @@ class Audience:
         long_ago = driver.now() - driver.limits.facts_age_s
         for peer in [peer for peer, heard in self._heard.items() if heard.at < long_ago]:
             self._forget(peer)
-        for peer, sent in [*self._sent.items()]:
+        for peer, sent in [*self.sent.items()]:
             is_silent = sent.part is not None and sent.begun_at < long_ago  # so `changed` can't grow for ever
             if is_silent or not self.own and sent.part is None:
-                del self._sent[peer]
+                del self.sent[peer]
             elif sent.part is None:
                 self._send_next(peer, sent)  # an empty part shows that the numbers still hold
             else:

@@ -70,7 +70,7 @@ cdef bytes change_subscription(CompiledHub hub, conn, int resp, bytes name, bint
     if hub.replica.has_notices():
         hub.hub.poll()
     listener = hub.listeners.get(conn) or hub.outlets.of(conn, resp)
-    names, before = listener.names, hub.channels._bytes
+    names, before = listener.names, hub.channels.bytes
     shown = len(names[CHANNEL]) + len(names[PATTERN]) + more
     count, after = shown + len(names[SHARD]), before + more * (SUBSCRIPTION_BYTES + len(name))
     if listener.is_gone or listener.is_monitor or listener.overheard or (name in <dict>names[CHANNEL]) == is_new:
@@ -79,7 +79,7 @@ cdef bytes change_subscription(CompiledHub hub, conn, int resp, bytes name, bint
         return None
     if is_new and listener.name_bytes + len(name) > channels.NAMES_BYTES_MAX:
         return None
-    hub.channels._bytes = after
+    hub.channels.bytes = after
     listener.name_bytes += more * len(name)
     change_receivers(<dict>hub.receivers[CHANNEL], <dict>names[CHANNEL], listener, name, is_new)
     change_audience(hub, name, more)
@@ -113,8 +113,8 @@ cdef inline int change_audience(CompiledHub hub, bytes text, int64_t more) excep
     name = CHANNEL, text
     add_to(hub.audience.own, name, more)
     add_to(<dict>hub.totals[CHANNEL], text, more)
-    hub.audience._changes += 1
-    for sent in (<dict>hub.audience._sent).values():
+    hub.audience.changes += 1
+    for sent in (<dict>hub.audience.sent).values():
         (<dict>sent.changed)[name] = None
     return 0
 
@@ -129,9 +129,9 @@ cdef inline int add_to(dict counts, key, int64_t more) except -1:
 
 
 cdef int tell_core(CompiledHub hub, bint is_here) except -1:
-    # `Hub._tell_core`, after the replica's first subscription or its last.
-    if hub.keyspace.events or hub.hub._revision < hub.replica.users_revision():
-        hub.hub._tell_core()
+    # `Hub.tell_core`, after the replica's first subscription or its last.
+    if hub.keyspace.events or hub.hub.revision < hub.replica.users_revision():
+        hub.hub.tell_core()
     else:
         is_heard = hub.totals[CHANNEL] or hub.totals[PATTERN] or hub.totals[SHARD]
         hub.replica.set_audience(hub.counter if is_heard else None, is_here)

@@ -43,11 +43,11 @@ class Channels:
         # These are in no table that a delivery of a message reads, and in no count of receivers.
         self.overhearers: tuple[Receivers, ...] = ({}, {})
         self.overhearing = 0  # connections in these tables
-        self._bytes = 0
+        self.bytes = 0
         self.under_way: deque[Iterator[bool]] = deque()  # deliveries that wait for `proceed`, oldest first
 
     def has_subscribers(self) -> bool:
-        return self._bytes > 0
+        return self.bytes > 0
 
     def subscribe(self, listener: Listener, kind: int, names: Sequence[bytes], answer: Callable[[bytes], None]) -> None:
         """Add subscriptions, and `answer` now or soon. No message comes before the answer. Raises TooMany."""
@@ -102,7 +102,7 @@ class Channels:
             raise TooMany(errors.ERR_SUBSCRIPTIONS % NAMES_MAX)
         if listener.name_bytes + sum(map(len, names)) > NAMES_BYTES_MAX:
             raise TooMany(errors.ERR_SUBSCRIBED_BYTES % NAMES_BYTES_MAX)
-        if self._bytes + sum(map(len, names)) + SUBSCRIPTION_BYTES * len(names) > BYTES_MAX:
+        if self.bytes + sum(map(len, names)) + SUBSCRIPTION_BYTES * len(names) > BYTES_MAX:
             raise TooMany(errors.ERR_ALL_SUBSCRIBED_BYTES % BYTES_MAX)
 
     def unsubscribe(
@@ -161,7 +161,7 @@ class Channels:
 
     def _account(self, listener: Listener, kind: int, name: bytes, more: int) -> None:
         listener.name_bytes += more * len(name)
-        self._bytes += more * (SUBSCRIPTION_BYTES + len(name))
+        self.bytes += more * (SUBSCRIPTION_BYTES + len(name))
         self._audience.change((kind, name), more)
 
     def _changed(self, listener: Listener, then: Callable[[], None] | None) -> None:

@@ -49,19 +49,19 @@ class Hub:
     """Subscriptions, keyspace events and tracking. Its driver calls `poll` whenever the core has notices."""
 
     def __init__(self, driver: Driver) -> None:
-        self._driver, self._replica = driver, driver.replica
+        self._driver, self.replica = driver, driver.replica
         self.outlets = Outlets(driver)
-        self.audience = Audience(driver, self._tell_core)
-        self.channels = Channels(self.outlets, self.audience, self._tell_core)
+        self.audience = Audience(driver, self.tell_core)
+        self.channels = Channels(self.outlets, self.audience, self.tell_core)
         self.keyspace = Keyspace(self.channels)
         self.tracking = Tracking(self.outlets)
         self.on_users: Callable[[], None] = lambda: None  # their table has changed: rights, or logged settings
-        self._on_cluster: Callable[[], None] = lambda: None  # for NOTICE_CLUSTER
-        self._on_relay: Callable[[bytes, bytes], None] = lambda channel, message: None
+        self.on_cluster: Callable[[], None] = lambda: None  # for NOTICE_CLUSTER
+        self.on_relay: Callable[[bytes, bytes], None] = lambda channel, message: None
         self.on_overflow: Callable[[], None] = lambda: None  # messages for other cells may be among the lost notices
         self.events_in: Callable[[bytes], str | None] = lambda table: None  # the keyspace events that a table sets
-        self._revision = 0  # of the last table that was taken
-        self._notices: deque[Notice] = deque()  # taken from the core, and left for the next step
+        self.revision = 0  # of the last table that was taken
+        self.notices: deque[Notice] = deque()  # taken from the core, and left for the next step
         self._is_continued = self._is_watching = False  # calls are scheduled
         self._ended = 0  # the work for connections that have ended since the last step
         self.compiled: CompiledHub | None = None
@@ -70,9 +70,9 @@ class Hub:
 
             self.compiled = _compiled.CompiledHub(self)
 
-    def _tell_core(self) -> None:
-        replica, audience, is_here = self._replica, self.audience, self.channels.has_subscribers()
-        may_begin = self._revision < replica.users_revision()  # the notice of a table is on its way
+    def tell_core(self) -> None:
+        replica, audience, is_here = self.replica, self.audience, self.channels.has_subscribers()
+        may_begin = self.revision < replica.users_revision()  # the notice of a table is on its way
         listens = bool(self.tracking.modes or is_here and (self.keyspace.events or may_begin))
         if listens != ((CHANGES, b"") in audience.own):
             audience.change((CHANGES, b""), 1 if listens else -1)
@@ -105,7 +105,7 @@ class Hub:
         else:
             self.tracking.begin(listener, mode)
             self._keep_watching()
-        self._tell_core()
+        self.tell_core()
 
     def reset(self, conn: int) -> None:
         """End the subscriptions and the tracking of a connection."""
@@ -141,7 +141,7 @@ class Hub:
     def choose_events(self, letters: str) -> None:
         """Take a valid value of `notify-keyspace-events`."""
         self.keyspace.choose(letters)
-        self._tell_core()
+        self.tell_core()
 
     def limit_tracking(self, keys_max: int) -> None:
         self.tracking.keys_max = keys_max
@@ -164,20 +164,20 @@ class Hub:
         self.tracking.broadcast()
         self.outlets.flush()
         self._end_gone()
-        if self.channels.under_way or self._notices or self.tracking.is_too_large():
+        if self.channels.under_way or self.notices or self.tracking.is_too_large():
             self.continue_soon()
 
     def _step(self) -> None:
-        notices, outlets, patterns = self._notices, self.outlets, self.audience.patterns
+        notices, outlets, patterns = self.notices, self.outlets, self.audience.patterns
         under_way = self.channels.under_way
         if not notices:
-            notices += self._replica.drain_notices()
+            notices += self.replica.drain_notices()
         most = outlets.work + patterns.work + STEP_WORK
         while (under_way or notices) and outlets.work + patterns.work < most:
             if under_way:
                 self.channels.proceed()
             else:
-                self._take(*notices.popleft())
+                self.take(*notices.popleft())
 
     def continue_soon(self) -> None:
         """Have `poll` called after the present step."""
@@ -190,7 +190,7 @@ class Hub:
         self.poll()
         self._driver.touch()
 
-    def _take(self, kind: int, conn: int, detail: int, database: int, key: bytes, data: bytes) -> None:
+    def take(self, kind: int, conn: int, detail: int, database: int, key: bytes, data: bytes) -> None:
         if kind == spec.NOTICE_MESSAGE:
             self.channels.deliver(key, data, SHARD if detail & PUBLISH_SHARD else CHANNEL)
         elif kind == spec.NOTICE_CHANGE:
@@ -203,14 +203,14 @@ class Hub:
         elif kind == spec.NOTICE_LOST:
             self.tracking.on_change(conn, EVENT_LOST, key)
             self._close_subscribers(detail)
-            self.follow_users(self._replica.users())  # their notice may be among the lost ones
+            self.follow_users(self.replica.users())  # their notice may be among the lost ones
             if detail == spec.LOST_IN_QUEUE:
                 self.on_overflow()
-            self._on_cluster()
+            self.on_cluster()
         elif kind == spec.NOTICE_CLUSTER:
-            self._on_cluster()
+            self.on_cluster()
         elif kind == spec.NOTICE_RELAY:
-            self._on_relay(key, data)
+            self.on_relay(key, data)
         elif kind == spec.NOTICE_OPERATION:
             self.tracking.on_operation(conn, detail, data)
         else:
@@ -219,13 +219,13 @@ class Hub:
     def follow_users(self, table: bytes) -> None:
         """Take a table of users, with its logged settings."""
         self.outlets.flush()
-        if table_revision(table) > self._revision:
-            self._revision = table_revision(table)
+        if table_revision(table) > self.revision:
+            self.revision = table_revision(table)
             self.outlets.work += _TABLE_BYTE_WORK * len(table)
             if (letters := self.events_in(table)) is not None:
                 self.keyspace.choose(letters)
         self.on_users()
-        self._tell_core()
+        self.tell_core()
 
     def _close_subscribers(self, why: int) -> None:
         # They have missed something, and nothing else would tell them.
@@ -243,7 +243,7 @@ class Hub:
 
     def _watch(self) -> None:
         self._is_watching = False
-        status = self._replica.status()
+        status = self.replica.status()
         if not (status["lease_us_left"] if status["serving"] else status["master"] and status["caught_up"]):
             self.tracking.invalidate_all()
             self.outlets.flush()

@@ -21,18 +21,18 @@ class Keyspace:
 
     def __init__(self, channels: Channels) -> None:
         self._channels = channels
-        self._letters = ""
+        self.letters = ""
         self.events: set[int] = set()  # that are wanted
 
     def choose(self, letters: str) -> None:
         """Take a valid value of `notify-keyspace-events`."""
-        letters = self._letters = letters.replace("A", ALL)
+        letters = self.letters = letters.replace("A", ALL)
         is_on = "K" in letters or "E" in letters
         self.events = {event for event, letter in enumerate(CLASSES) if is_on and letter and letter in letters}
 
     def on_change(self, event: int, database: int, key: bytes) -> None:
         """Take a change whose event is wanted."""
-        if "K" in self._letters:
+        if "K" in self.letters:
             self._channels.deliver(b"__keyspace@%d__:%b" % (database, key), _NAMES[event])
-        if "E" in self._letters:
+        if "E" in self.letters:
             self._channels.deliver(b"__keyevent@%d__:%b" % (database, _NAMES[event]), key)

@@ -27,7 +27,7 @@ cdef int gather(CompiledHub hub, listener) except -1:
         return hub.leave_to(hub.outlets.gather, (listener, hub.text.data[:size]))
     hub.work += PUSH_WORK + size
     if not before:
-        (<list>hub.outlets._gathering).append(listener)
+        (<list>hub.outlets.gathering).append(listener)
     PyByteArray_Resize(gathered, before + size)
     memcpy(PyByteArray_AS_STRING(gathered) + before, hub.text.data, size)
     return 0
@@ -35,11 +35,11 @@ cdef int gather(CompiledHub hub, listener) except -1:
 
 cdef int flush(CompiledHub hub) except -1:
     # `Outlets.flush`.
-    cdef list gathering = hub.outlets._gathering
+    cdef list gathering = hub.outlets.gathering
     cdef bytearray gathered
     if not gathering:
         return 0
-    hub.outlets._gathering, push, limit, other = [], hub.replica.push, hub.outlets.limit, hub.outlets.other_limit.hard
+    hub.outlets.gathering, push, limit, other = [], hub.replica.push, hub.outlets.limit, hub.outlets.other_limit.hard
     least = min(limit.hard or other, limit.soft or other, other)
     for listener in gathering:
         gathered = listener.gathered

@@ -62,7 +62,7 @@ class Outlets:
         self.work = 0  # for the pushes so far
         self.closed = 0  # connections that exceeded their limit
         self.were_cut: list[Listener] = []  # they were cut off, and still have their subscriptions
-        self._gathering: list[Listener] = []
+        self.gathering: list[Listener] = []
 
     def of(self, conn: int, resp: int = 2) -> Listener:
         """Return the listener of a connection; a new one speaks `resp`."""
@@ -94,13 +94,13 @@ class Outlets:
             if len(data) > GATHERED_BYTES_MAX:
                 self._send(listener, data, True)
                 return
-            self._gathering.append(listener)
+            self.gathering.append(listener)
         listener.gathered += data
         if len(listener.gathered) > GATHERED_BYTES_MAX:
             self._send_gathered(listener)
 
     def flush(self) -> None:
-        gathering, self._gathering = self._gathering, []
+        gathering, self.gathering = self.gathering, []
         for listener in gathering:
             if listener.gathered:
                 self._send_gathered(listener)

@@ -65,35 +65,35 @@ class Patterns:
     """A set of patterns."""
 
     def __init__(self) -> None:
-        self._by_prefix: dict[bytes, _Branch] = {}
-        self._lengths: Counter[int] = Counter()  # of these
+        self.by_prefix: dict[bytes, _Branch] = {}
+        self.lengths: Counter[int] = Counter()  # of these
         self.work = 0  # for all matches so far
 
     def add(self, pattern: bytes) -> None:
         prefix, suffix = _ends(pattern)
-        if (branch := self._by_prefix.get(prefix)) is None:
-            branch = self._by_prefix[prefix] = _Branch()
-            self._lengths[len(prefix)] += 1
+        if (branch := self.by_prefix.get(prefix)) is None:
+            branch = self.by_prefix[prefix] = _Branch()
+            self.lengths[len(prefix)] += 1
         branch.lengths[len(suffix)] += suffix not in branch.by_suffix
         branch.by_suffix.setdefault(suffix, {})[pattern] = Pattern(pattern, pattern == prefix + b"*" + suffix)
 
     def remove(self, pattern: bytes) -> None:
         prefix, suffix = _ends(pattern)
-        branch = self._by_prefix[prefix]
+        branch = self.by_prefix[prefix]
         del branch.by_suffix[suffix][pattern]
         if not branch.by_suffix[suffix]:
             del branch.by_suffix[suffix]
             _count_down(branch.lengths, len(suffix))
         if not branch.by_suffix:
-            del self._by_prefix[prefix]
-            _count_down(self._lengths, len(prefix))
+            del self.by_prefix[prefix]
+            _count_down(self.lengths, len(prefix))
 
     def candidates(self, channel: bytes) -> Iterator[Iterable[Pattern]]:
         """Yield the patterns whose two ends fit a channel, in groups. The set may not change meanwhile."""
         size = len(channel)
-        self.work += LOOKUP_WORK * len(self._lengths)
-        for first in self._lengths:
-            if first <= size and (branch := self._by_prefix.get(channel[:first])) is not None:
+        self.work += LOOKUP_WORK * len(self.lengths)
+        for first in self.lengths:
+            if first <= size and (branch := self.by_prefix.get(channel[:first])) is not None:
                 self.work += LOOKUP_WORK * len(branch.lengths)
                 for last in branch.lengths:
                     if last <= size and (group := branch.by_suffix.get(channel[size - last :])) is not None:

@@ -14,7 +14,7 @@ cdef int track_change(CompiledHub hub, uint32_t conn, bytes key) except -1:
     cdef dict readers = readers_of(hub, key), lengths = hub.prefix_lengths
     cdef Py_ssize_t length
     if conn != NOBODY_ID:
-        (<list>hub.tracking._own).append(key)
+        (<list>hub.tracking.own).append(key)
     if readers is not None:
         invalidate(hub, conn, key, readers)
     hub.work += LENGTH_WORK * len(lengths)
@@ -22,12 +22,12 @@ cdef int track_change(CompiledHub hub, uint32_t conn, bytes key) except -1:
         listeners = (<dict>hub.tracking.prefixes).get(key[:length]) if length <= len(key) else None
         if listeners:
             hub.work += len(listeners) * len(key)
-            (<dict>hub.tracking._broadcast).setdefault(key[:length], {})[key] = conn
+            (<dict>hub.tracking.to_broadcast).setdefault(key[:length], {})[key] = conn
     return 0
 
 
 cdef int invalidate(CompiledHub hub, conn, bytes key, dict readers) except -1:
-    # `Tracking._invalidate`, for all readers.
+    # `Tracking.invalidate`, for all readers.
     push_begin(hub, 2, b"invalidate")
     reply_array(&hub.text, 1)
     push_add(hub, key)
@@ -36,13 +36,13 @@ cdef int invalidate(CompiledHub hub, conn, bytes key, dict readers) except -1:
         if mode is None or mode.is_broadcast:
             continue
         if mode.is_noloop and listener.conn == conn:
-            (<list>hub.tracking._untold).append(key)
+            (<list>hub.tracking.untold).append(key)
         elif mode.redirect is not None:
-            hub.leave_to(hub.tracking._send, (listener, b"*1\r\n$%d\r\n%b\r\n" % (len(key), key)))
+            hub.leave_to(hub.tracking.send, (listener, b"*1\r\n$%d\r\n%b\r\n" % (len(key), key)))
         elif listener.resp == 3:
             gather(hub, listener)
     hub.tracking.readers -= len(readers)
-    hub.tracking._key_bytes -= len(key)
+    hub.tracking.key_bytes -= len(key)
     del hub.table[key]
     return 0
 
@@ -57,7 +57,7 @@ cdef bint track_operation(CompiledHub hub, conn, int caching, bytes operation) e
         return False
     if db_op_count(op) > tracking.READ_KEYS_MAX:
         return False
-    hub.tracking._own, hub.tracking._untold = [], []
+    hub.tracking.own, hub.tracking.untold = [], []
     listener = hub.listeners.get(conn)
     mode = hub.modes.get(listener)
     if mode is None or mode.is_broadcast:
@@ -78,7 +78,7 @@ cdef inline int remember(CompiledHub hub, listener, bytes key) except -1:
     cdef dict readers = readers_of(hub, key)
     if readers is None:
         hub.table[key] = readers = {}
-        hub.tracking._key_bytes += len(key)
+        hub.tracking.key_bytes += len(key)
     if listener not in readers:
         readers[listener] = None
         hub.tracking.readers += 1
@@ -86,5 +86,5 @@ cdef inline int remember(CompiledHub hub, listener, bytes key) except -1:
 
 
 cdef bint is_too_large(CompiledHub hub) except -1:
-    cdef int64_t keys = len(hub.table), readers = hub.tracking.readers, size = hub.tracking._key_bytes
+    cdef int64_t keys = len(hub.table), readers = hub.tracking.readers, size = hub.tracking.key_bytes
     return 0 < hub.tracking.keys_max < keys or size + KEY_BYTES * keys + READER_BYTES * readers > tracking.BYTES_MAX

@@ -95,14 +95,14 @@ class Tracking:
         self.keys_max = KEYS_MAX  # 0: no limit
         self.table: OrderedDict[bytes, dict[Listener, None]] = OrderedDict()  # the readers of each key, oldest first
         self.readers = 0  # in all of it
-        self._key_bytes = 0
+        self.key_bytes = 0
         self.prefixes: dict[bytes, dict[Listener, None]] = {}
-        self._lengths: Counter[int] = Counter()  # of these
+        self.lengths: Counter[int] = Counter()  # of these
         self._prefix_bytes = 0
-        self._broadcast: dict[bytes, dict[bytes, int]] = {}  # by prefix: changed keys, and who changed each last
-        self._own: list[bytes] = []  # keys that the operation of the next notice has changed
-        self._untold: list[bytes] = []  # those of them that its connection had read, and has not heard of: NOLOOP
-        self._is_swapping = False  # the last change was the first half of SWAPDB
+        self.to_broadcast: dict[bytes, dict[bytes, int]] = {}  # by prefix: changed keys, and who changed each last
+        self.own: list[bytes] = []  # keys that the operation of the next notice has changed
+        self.untold: list[bytes] = []  # those of them that its connection had read, and has not heard of: NOLOOP
+        self.is_swapping = False  # the last change was the first half of SWAPDB
 
     # --- connections
     def has_room_for(self, prefixes: list[bytes]) -> bool:
@@ -115,7 +115,7 @@ class Tracking:
         mode.prefixes = sorted({*old.prefixes, *wanted})
         self._prefix_bytes += _size_of(mode.prefixes) - _size_of(old.prefixes)
         for prefix in mode.prefixes:
-            self._lengths[len(prefix)] += prefix not in self.prefixes
+            self.lengths[len(prefix)] += prefix not in self.prefixes
             self.prefixes.setdefault(prefix, {})[listener] = None
         self.modes[listener] = mode
         self._outlets.mark(listener, MARK_TRACKED, True)
@@ -132,7 +132,7 @@ class Tracking:
             del self.prefixes[prefix][listener]
             if not self.prefixes[prefix]:
                 del self.prefixes[prefix]
-                self._lengths -= Counter([len(prefix)])
+                self.lengths -= Counter([len(prefix)])
         if not self.modes:
             self._clear()
 
@@ -142,7 +142,7 @@ class Tracking:
 
         An empty operation follows the writes of a script, whose reads were noted before them.
         """
-        changed, untold, self._own, self._untold = self._own, self._untold, [], []
+        changed, untold, self.own, self.untold = self.own, self.untold, [], []
         listener = self._outlets.listeners.get(conn)
         if listener is None or (mode := self.modes.get(listener)) is None or mode.is_broadcast:
             return
@@ -152,13 +152,13 @@ class Tracking:
         if mode.is_optin and caching == CACHING_NONE or mode.is_optout and caching == CACHING_THIS:
             return
         if _is_too_long(operation):
-            self._send(listener, None)
+            self.send(listener, None)
             return
         early, late = keys_read(operation)
         self._outlets.work += KEY_WORK * (1 + len(early) + len(late))
         self._remember(listener, early)
         for key in changed if early else ():
-            self._invalidate(key, conn, only=listener)
+            self.invalidate(key, conn, only=listener)
         self._remember(listener, late)
         self.evict(len(early) + len(late))
 
@@ -166,29 +166,29 @@ class Tracking:
         for key in keys:
             if (readers := self.table.get(key)) is None:
                 readers = self.table[key] = {}
-                self._key_bytes += len(key)
+                self.key_bytes += len(key)
             self.readers += listener not in readers
             readers[listener] = None
 
     def on_change(self, conn: int, event: int, key: bytes) -> None:
         """Invalidate what has changed. `conn` did it, as far as this replica knows."""
-        is_repeated = self._is_swapping and event == EVENT_SWAPDB
-        self._is_swapping = event == EVENT_SWAPDB and not is_repeated
+        is_repeated = self.is_swapping and event == EVENT_SWAPDB
+        self.is_swapping = event == EVENT_SWAPDB and not is_repeated
         if event in WITHOUT_KEY:
             if not is_repeated:
                 self.invalidate_all()
             return
         if conn != NOBODY_ID:
-            self._own.append(key)
-        self._invalidate(key, conn)
-        self._outlets.work += LENGTH_WORK * len(self._lengths)
-        for length in self._lengths:
+            self.own.append(key)
+        self.invalidate(key, conn)
+        self._outlets.work += LENGTH_WORK * len(self.lengths)
+        for length in self.lengths:
             if length <= len(key) and (listeners := self.prefixes.get(key[:length])):
                 self._outlets.work += len(listeners) * len(key)  # so that the step ends before `broadcast` has too much
-                self._broadcast.setdefault(key[:length], {})[key] = conn
+                self.to_broadcast.setdefault(key[:length], {})[key] = conn
 
     # --- invalidations
-    def _invalidate(self, key: bytes, conn: int, only: Listener | None = None) -> None:
+    def invalidate(self, key: bytes, conn: int, only: Listener | None = None) -> None:
         readers = self.table.get(key)
         if readers is None or only is not None and only not in readers:
             return
@@ -199,27 +199,27 @@ class Tracking:
             if mode is None or mode.is_broadcast:
                 continue
             if not mode.is_noloop or listener.conn != conn:
-                self._send(listener, _encoded([key]))
+                self.send(listener, _encoded([key]))
             elif only is None:
-                self._untold.append(key)
+                self.untold.append(key)
         if not readers:
             del self.table[key]
-            self._key_bytes -= len(key)
+            self.key_bytes -= len(key)
 
     def invalidate_all(self) -> None:
         self.broadcast()
         self._clear()
         for listener in self.modes:
-            self._send(listener, None)
+            self.send(listener, None)
 
     def _clear(self) -> None:
         self.table.clear()
-        self._own.clear()
-        self._untold.clear()
-        self.readers = self._key_bytes = 0
+        self.own.clear()
+        self.untold.clear()
+        self.readers = self.key_bytes = 0
 
     def is_too_large(self) -> bool:
-        size = self._key_bytes + KEY_BYTES * len(self.table) + READER_BYTES * self.readers
+        size = self.key_bytes + KEY_BYTES * len(self.table) + READER_BYTES * self.readers
         return 0 < self.keys_max < len(self.table) or size > BYTES_MAX
 
     def evict(self, most: int = EVICTIONS_MAX) -> None:
@@ -227,21 +227,21 @@ class Tracking:
         for _ in range(most):
             if not self.is_too_large():
                 return
-            self._invalidate(next(iter(self.table)), NOBODY_ID)
+            self.invalidate(next(iter(self.table)), NOBODY_ID)
 
     def broadcast(self) -> None:
         """Send the keys that have changed since the last call, in one push for each prefix."""
-        changes, self._broadcast = self._broadcast, {}
+        changes, self.to_broadcast = self.to_broadcast, {}
         for prefix, changed in sorted(changes.items()):
             keys, changers = sorted(changed), set(changed.values())
             whole = _encoded(keys)
             for listener in self.prefixes.get(prefix, ()):
                 if not self.modes[listener].is_noloop or listener.conn not in changers:
-                    self._send(listener, whole)
+                    self.send(listener, whole)
                 elif others := [key for key in keys if changed[key] != listener.conn]:
-                    self._send(listener, _encoded(others))
+                    self.send(listener, _encoded(others))
 
-    def _send(self, listener: Listener, keys: bytes | None) -> None:
+    def send(self, listener: Listener, keys: bytes | None) -> None:
         # None stands for all keys.
         mode = self.modes[listener]
         target = mode.redirect or listener

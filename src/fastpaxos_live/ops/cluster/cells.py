@@ -41,7 +41,7 @@ def as_command() -> Iterator[None]:
 def _check_one_cell(asker: Asker, text: str, info: Info) -> None:
     # A comma in place of a space would silently drop a cell.
     members = {member.client for member in members_of(info)}
-    known = members | asker._errors.keys()
+    known = members | asker.errors.keys()
     for address in () if ADMIN_URL.fullmatch(text) else parse_addresses(text, tls=True):
         other = None if address in known else asker.ask(address)
         if other and other["cell_id"] and (stranger(other, info) or stranger(info, other)):

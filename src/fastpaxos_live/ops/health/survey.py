@@ -29,7 +29,7 @@ class ClusterSurvey(Survey):
         if not any("cluster_id" in info or "cluster_awaited" in info for info in own):
             return result
         reading = Reading(self._first["cell_id"], name, members, infos)
-        return result | {"cluster": overview([reading], self._asker._login, report)}
+        return result | {"cluster": overview([reading], self._asker.login, report)}
 
 
 def look(cell: Survey) -> dict[str, Any]:
@@ -51,7 +51,7 @@ def surveyed(survey: Survey) -> dict[str, Any]:
         said = explained = silence(cell, member, info)
         if member in survey.strangers:
             explained = f"{member.name} ({member.client}) {survey.strangers[member]}"
-        elif refusal := survey._refusal(member):
+        elif refusal := survey.refusal(member):
             explained += f": {refusal}"
         result["problems"] = [explained if problem == said else problem for problem in result["problems"]]
         if not member.is_voter:
@@ -59,7 +59,7 @@ def surveyed(survey: Survey) -> dict[str, Any]:
         elif member.name in heard:
             result["hints"].append(
                 f"{SHOWN_DOWN}: {result['master']} still hears {member.name}, so the tolerance counts it as up")
-    if not any(infos) and (named := survey._ask_named()):
+    if not any(infos) and (named := survey.ask_named()):
         result["hints"].append(
             f"{SHOWN_DOWN}: {named['replica']} answers at the given address, but no member at the one that it lists. "
             "From outside their network, forward a client port. "

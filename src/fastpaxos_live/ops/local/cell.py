@@ -203,10 +203,10 @@ def state_of(path: Path) -> str:
 
 def create_cell(directory: Path, replicas: int, port: int, fsync: FsyncPolicy, standalone: bool = False) -> None:
     """Write the configuration, and format each replica's directory. Raises CommandFailed."""
-    _create_cell(directory, config_text(replicas, port, fsync, standalone=standalone))
+    create_from(directory, config_text(replicas, port, fsync, standalone=standalone))
 
 
-def _create_cell(directory: Path, text: str) -> None:
+def create_from(directory: Path, text: str) -> None:
     try:
         draft = directory / DRAFT
         if not draft.exists():
@@ -235,10 +235,10 @@ def _create_cell(directory: Path, text: str) -> None:
 def config_text(replicas: int, port: int, fsync: FsyncPolicy, cell_id: int = 0, standalone: bool = False) -> str:
     """Return the configuration of a new cell, with a random id if none is given."""
     settings = {"name": "local", "id": cell_id_text(cell_id), "fsync": str(fsync)}
-    return _config_text(replicas, port, settings | ({"redirect": "standalone"} if standalone else {}))
+    return config_with(replicas, port, settings | ({"redirect": "standalone"} if standalone else {}))
 
 
-def _config_text(replicas: int, port: int, settings: dict[str, Any]) -> str:
+def config_with(replicas: int, port: int, settings: dict[str, Any]) -> str:
     cell = settings | {"secret": SECRET}
     members = [Place(f"r{i + 1}", HOST, port + i).row() | {"data": f"r{i + 1}"} for i in range(replicas)]
     comment = "# A local cell, created by `fastpaxos-live up`. Stop it before you edit this file.\n"

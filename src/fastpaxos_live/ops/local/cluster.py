@@ -20,9 +20,9 @@ from .cell import (
     CLUSTER,
     CLUSTER_DRAFT,
     CONFIG,
-    _config_text,
-    _create_cell,
     cell_id_text,
+    config_with,
+    create_from,
     is_empty,
     lock_directory,
     open_cell,
@@ -77,5 +77,5 @@ def _open(directory: Path, plan: _Plan, at: int) -> CellConfig:
         settings = {
             "name": f"local-{at + 1}", "id": plan.ids[at], "fsync": plan.fsync, "cluster": True,
             "cells_per_machine": len(plan.ids)}
-        _create_cell(directory, _config_text(plan.replicas, plan.port + at * plan.replicas, settings))
+        create_from(directory, config_with(plan.replicas, plan.port + at * plan.replicas, settings))
     return open_cell(directory, None, None, None)

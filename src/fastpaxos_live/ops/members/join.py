@@ -38,7 +38,7 @@ from ...server.files import OsDirectory
 from ...server.listening import ANY_PORT, binding, facing
 from ...server.peers.joining import hello_of
 from ...server.sockets import error_text, is_in_use, local_endpoints, resolve
-from ...server.tls.certificates import _hosts_in, _is_valid_for, certificates_of
+from ...server.tls.certificates import certificates_of, hosts_in, is_valid_for
 from ...spec.formats import VOTER
 from ...text import Address, parse_address, quoted
 from ...text.hosts import parse_endpoint
@@ -159,7 +159,7 @@ class Join:
     def _certified_host(self, told: Told, found: str) -> str:
         # Clients check the certificate, so a host that it names is better than the address that was found.
         directory = self._tls_dir() or told.settings["cell"].get("tls_dir")
-        hosts = _hosts_in(replica_files(Path(directory), self.name)[0]) if directory else []
+        hosts = hosts_in(replica_files(Path(directory), self.name)[0]) if directory else []
         if found in hosts:
             return found
         return next((host for host in hosts if host not in _IN_ALL_CERTIFICATES and _is_here(host)), found)
@@ -293,7 +293,7 @@ def _is_here(host: str) -> bool:
 
 def _check_certificate(cell: CellConfig, name: str) -> None:
     certificates, host = certificates_of(cell, name), cell.replica(name).client.host
-    if certificates and not _is_valid_for(certificates.contexts.calling, certificates.contexts.called, host):
+    if certificates and not is_valid_for(certificates.contexts.calling, certificates.contexts.called, host):
         raise CommandFailed(
             f"the certificate of {name} lacks the host {host}, so clients would refuse it, and the cell is unchanged: "
             f"give one of its hosts as --address, or run `fastpaxos-live cert CA_DIR --renew {name}={host}`, "

@@ -30,7 +30,7 @@ class Items:
     def __init__(self, items: Iterable[Item] = ()) -> None:
         self.count = 0
         self.longest = 0  # the least `value_bytes_max` with which a cell takes each of them
-        self._timed = 0  # fields with a deadline
+        self.timed = 0  # fields with a deadline
         self._latest = 0  # of those deadlines
         self._last: list[Item] = []
         self._last_bytes = 0
@@ -78,7 +78,7 @@ class Items:
             self._last_bytes += size
             self.count += 1
             if len(item) == 3 and type(item) is tuple:  # the items of a stream have classes
-                self._timed, self._latest = self._timed + 1, max(self._latest, item[2])
+                self.timed, self._latest = self.timed + 1, max(self._latest, item[2])
 
     def _spill(self) -> None:
         try:
@@ -125,7 +125,7 @@ class Compound(NamedTuple):
 
 def end_of(found: Compound) -> int:
     """Return when a key expires, by its own deadline or with its last field; 0: never."""
-    last = found.items._latest if found.items._timed == found.items.count else 0
+    last = found.items._latest if found.items.timed == found.items.count else 0
     return min(found.deadline, last) if found.deadline and last else found.deadline or last
 
 

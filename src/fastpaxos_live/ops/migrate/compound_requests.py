@@ -18,7 +18,7 @@ def requests_of(key: bytes, type: str, items: Items) -> Iterator[Request]:
         yield from _of_stream(key, items)
         return
     for piece in _pieces(items):
-        if items._timed:
+        if items.timed:
             yield from _of_fields(key, [*distinct(type, piece)])
             continue
         pairs = ((repr(score).encode(), member) for member, score in piece) if type == ZSET else piece

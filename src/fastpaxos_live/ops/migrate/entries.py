@@ -61,7 +61,7 @@ def _fields(entry: Entry | Compound, items: Iterable[Item]) -> dict[str, Any]:
     if isinstance(entry, Compound):
         type = entry.type
         value = {"type": type, **_text("value", lambda text: value_of(type, items, text))}
-        if entry.items._timed:
+        if entry.items.timed:
             name = bytes.decode if "value" in value else _base64
             if deadlines := {name(item[0]): item[2] for item in items if len(item) > 2}:
                 value[_OF_FIELDS] = deadlines

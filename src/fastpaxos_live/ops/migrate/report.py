@@ -52,13 +52,13 @@ class Report(NamedTuple):
             "left_out": self.tally.left,
             "left_out_keys": [
                 {**key_fields(key), "database": database, "cause": cause, **({"module": module} if module else {})}
-                for cause, named in sorted(self.tally._named.items()) for database, key, module in named],
-            **({"needs_value_bytes_max": self.tally._needed} if self.tally._needed else {}),
+                for cause, named in sorted(self.tally.named.items()) for database, key, module in named],
+            **({"needs_value_bytes_max": self.tally.needed} if self.tally.needed else {}),
             "libraries": [*map(escape, self.libraries)],
             "users": [*map(escape, self.users)],
             "left_out_other": [
                 {"kind": kind, "name": None if name is None else escape(name), "cause": cause}
-                for kind, name, cause in self.tally._extras.losses],
+                for kind, name, cause in self.tally.extras.losses],
             **({} if self.tally.selection.is_all else {"not_selected": self.tally.excluded}),
             **(self.forecast.fields() if self.forecast else {}),
             **(self.gaps.fields() if self.gaps else {}),
@@ -75,28 +75,28 @@ class Report(NamedTuple):
             yield f"not selected: {self.tally.excluded}"
         for cause, count in sorted(self.tally.left.items()):
             yield f"left out, {escape(cause)}: {count}"
-            named = self.tally._named.get(cause, [])
+            named = self.tally.named.get(cause, [])
             for database, key, module in named:
                 yield f"  {key_text(database, key)}{f' ({escape(module)})' if module else ''}"
             if 0 < len(named) < count:
                 yield f"  and {count - len(named)} more"
         if advice := self.tally.advice():
             yield advice
-        for loss in self.tally._extras.losses:
+        for loss in self.tally.extras.losses:
             yield f"left out, {_subject(loss)}: {escape(loss.cause)}"
         if self.forecast:
             yield from self.forecast.lines()
 
     def warning(self) -> str:
         """Return a line about what only a strict import fails for, or ""."""
-        subjects = ", ".join(sorted({*map(_subject, self.tally._extras.tolerated)}))
+        subjects = ", ".join(sorted({*map(_subject, self.tally.extras.tolerated)}))
         return subjects and f"warning: not copied: {subjects}"
 
     def failure(self, needs_all_databases: bool) -> str:
         """Return the error for a partial copy, or "" if it is complete. The argument is --strict."""
-        tally, extras = self.tally, self.tally._extras
+        tally, extras = self.tally, self.tally.extras
         losses = [loss for loss in extras.losses if needs_all_databases or loss not in extras.tolerated]
-        keys = tally.left.total() - tally.left[PASSED] - (0 if needs_all_databases else tally._unselected)
+        keys = tally.left.total() - tally.left[PASSED] - (0 if needs_all_databases else tally.unselected)
         parts, options = [f"{keys} keys"] if keys else [], ["--allow-partial"]
         for kind, option in (LIBRARY, "--no-functions"), (USER, "--no-users"):
             if names := [loss.name for loss in losses if loss.kind == kind]:

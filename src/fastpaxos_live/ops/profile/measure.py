@@ -34,8 +34,8 @@ def loaded_cell(clients: int, depth: int, command: str, below: Path | None = Non
         raise CommandFailed("--start needs redis-benchmark (apt-get install redis-tools)")
     with ExitStack() as stack:
         cell = Cell(stack.enter_context(tempfile.TemporaryDirectory(dir=below)), lease=busy_machine.LEASE, with_parent=True)
-        cell._launch = launch_traceable  # type: ignore[method-assign]
-        logs = cell._log_output = io.StringIO()
+        cell.launch = launch_traceable  # type: ignore[method-assign]
+        logs = cell.log_output = io.StringIO()
         try:
             master = stack.enter_context(cell).wait_ready()
             before = wait_until(lambda: int(cell.info(master)["total_commands_processed"]), "INFO")

@@ -88,10 +88,10 @@ class Asker:
     def __init__(self, timeout_s: float = TIMEOUT_S, login: Login | None = None) -> None:
         """Ask as that user; by default as that of the environment. Raises InputError."""
         self._timeout_s = timeout_s
-        self._login = login or Login.of_environment()
+        self.login = login or Login.of_environment()
         self._connections: dict[Address, redis.Redis] = {}
         self._pool = ThreadPoolExecutor(REPLICAS_MAX + 1, thread_name_prefix="ask")  # and one for `begin`
-        self._errors: dict[Address, str] = {}  # why the last query there failed
+        self.errors: dict[Address, str] = {}  # why the last query there failed
         self._refusals: dict[Address, str] = {}  # the same, if that was the user
 
     def ask(self, address: Address) -> Info | None:
@@ -102,12 +102,12 @@ class Asker:
             info = connection.info()
         except Exception as error:  # redis-py fails in many ways on the replies of other services
             connection.close()
-            self._errors[address] = trouble_text(error)
+            self.errors[address] = trouble_text(error)
             if refusal := refusal_of(error):
                 self._refusals[address] = refusal
             return None
         if "replica_role" not in info:
-            self._errors[address] = "not a fastpaxos-live replica"
+            self.errors[address] = "not a fastpaxos-live replica"
             return None
         refuse_old_cell(address, info)
         for observe in observers:
@@ -119,15 +119,15 @@ class Asker:
 
         Raises CommandFailed, InputError.
         """
-        self._login.check(addresses)
+        self.login.check(addresses)
         if url := ADMIN_URL.fullmatch(addresses):
             return self._ask_admin(parse_address(url[1]))
-        places = self._login.addresses(addresses)
+        places = self.login.addresses(addresses)
         if found := next(filter(None, map(self.ask, places)), None):
             return found
-        if len(places) == 1 and self._errors[places[0]] in (*_OF_PEER_PORTS, "timed out"):
+        if len(places) == 1 and self.errors[places[0]] in (*_OF_PEER_PORTS, "timed out"):
             return self._ask_other_port(places[0])
-        is_full = any(self._errors[place] == CLIENTS_FULL for place in places)
+        is_full = any(self.errors[place] == CLIENTS_FULL for place in places)
         hint = "; try its admin address, as http://HOST:PORT" if is_full else ""
         raise CommandFailed(self.no_answer(*places) + hint)
 
@@ -136,12 +136,12 @@ class Asker:
         if info := self._try_admin(place):
             return info
         hint = f"; if that is its port for peers, clients usually have {place.port - PEER_OFFSET}"
-        may_be_for_peers = place.port > PEER_OFFSET and self._errors[place] in _OF_PEER_PORTS
+        may_be_for_peers = place.port > PEER_OFFSET and self.errors[place] in _OF_PEER_PORTS
         raise CommandFailed(self.no_answer(place) + hint * may_be_for_peers)
 
     def no_answer(self, *addresses: Address) -> str:
         """Return the message for addresses at which `ask` has failed, with the causes."""
-        causes = dict.fromkeys(self._errors[address] for address in addresses)
+        causes = dict.fromkeys(self.errors[address] for address in addresses)
         return f"no replica answers at {','.join(map(str, addresses))}: {', '.join(causes)}"
 
     def refusals(self) -> list[str]:
@@ -152,7 +152,7 @@ class Asker:
     def ask_member(self, member: Member) -> Info | None:
         """Do the same as `ask`. If the replica is at its client limit, return the fields that its admin HTTP has."""
         info = self.ask(member.client)
-        if info is None and self._errors[member.client] == CLIENTS_FULL:
+        if info is None and self.errors[member.client] == CLIENTS_FULL:
             found = self._try_admin(parse_address(member.admin))
             return found and {**found, "clients_full": 1}
         return info
@@ -166,7 +166,7 @@ class Asker:
             return None
 
     def _ask_admin(self, admin: Address) -> Info:
-        status = fetch(admin, "/status", self._timeout_s, self._login)
+        status = fetch(admin, "/status", self._timeout_s, self.login)
         refuse_old_cell(admin, status)
         try:
             return info_of(status)
@@ -177,7 +177,7 @@ class Asker:
         """Return the client for that address; it never repeats a request."""
         connection = self._connections.get(address)
         if connection is None:
-            connection = self._connections[address] = self._login.connect(
+            connection = self._connections[address] = self.login.connect(
                 address, socket_timeout=self._timeout_s, socket_connect_timeout=self._timeout_s)
             connection.set_response_callback("INFO", parse_info)
         return connection
@@ -243,8 +243,8 @@ class Survey:
     def _ask_all(self, members: Sequence[Member]) -> list[Info | None]:
         infos, self.strangers = self._asker.ask_all(members), {}
         if any(map(self._strangeness, infos)):
-            self._ask_named()  # it may have given way since
-            given = [] if ADMIN_URL.fullmatch(self._address) else self._asker._login.addresses(self._address)
+            self.ask_named()  # it may have given way since
+            given = [] if ADMIN_URL.fullmatch(self._address) else self._asker.login.addresses(self._address)
             self.strangers = {
                 member: why for member, info in zip(members, infos, strict=True)
                 if (why := self._strangeness(info)) and member.client not in given}
@@ -256,14 +256,14 @@ class Survey:
         why = info and info["cell_id"] == self._named["cell_id"] and stranger(info, self._named)
         return f"is {why}" if why else ""
 
-    def _ask_named(self) -> Info | None:
+    def ask_named(self) -> Info | None:
         """Ask at the given address again, and return the answer."""
         with suppress(CommandFailed):
             self._named = self._asker.ask_any(self._address)
             return self._named
         return None
 
-    def _refusal(self, member: Member) -> str:
+    def refusal(self, member: Member) -> str:
         """Return why TLS or the login has failed at the last query of a member, or ""."""
         return self._asker._refusals.get(member.client, "")
 

@@ -24,7 +24,7 @@ from ..local.cell import CLUSTER, CLUSTER_DRAFT, CONFIG, DRAFT, RESTORED, SECRET
 
 PASSWORD_FILE = "password"
 TLS_DIR = "tls"
-_MACHINES = "machines"  # with TLS: it has a directory for each replica, without the keys of others
+MACHINES = "machines"  # with TLS: it has a directory for each replica, without the keys of others
 _FIRST_OF_CLUSTER = "cell-1.toml"
 PRIVILEGED_BELOW = 1024  # ports that Linux lets only root bind, by default
 
@@ -131,7 +131,7 @@ def _has_machines(config: CellConfig) -> bool:
 
 def _make_machines(out: Path, files: Mapping[str, tuple[str, CellConfig]], undo: ExitStack) -> None:
     # Raises CommandFailed, OSError.
-    if os.path.lexists(machines := out / _MACHINES):
+    if os.path.lexists(machines := out / MACHINES):
         raise CommandFailed(f"{machines} exists, and is never overwritten: move it away, or choose another --out")
     machines.mkdir()
     undo.callback(shutil.rmtree, machines, ignore_errors=True)
@@ -180,7 +180,7 @@ def describe(config: CellConfig, out: Path, warnings: list[str], data: list[str]
         {
             "name": each.name, "client": str(each.client), "peer": str(each.peer), "admin": str(each.admin),
             "data": directory, "command": [*serve, each.name, "--new"],
-            "directory": str(out / _MACHINES / each.name) if _has_machines(config) else None,
+            "directory": str(out / MACHINES / each.name) if _has_machines(config) else None,
         }
         for each, directory in zip(config.replicas, data, strict=True)
     ]  # fmt: skip

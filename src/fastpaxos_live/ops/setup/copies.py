@@ -5,7 +5,7 @@ from contextlib import contextmanager
 from pathlib import Path
 
 from .. import feedback
-from .cell import _MACHINES
+from .cell import MACHINES
 from .secret import replace_file
 
 
@@ -20,7 +20,7 @@ def with_copies(home: Path, names: Iterable[str]) -> Iterator[list[Path]]:
     yield updated
     for name, old in before.items():
         new = _content(home / name)
-        for copy in sorted(machine / name for machine in home.glob(f"{_MACHINES}/*")):
+        for copy in sorted(machine / name for machine in home.glob(f"{MACHINES}/*")):
             if new is None or (found := _content(copy)) in (None, new):
                 continue
             if found == old:

@@ -6,7 +6,7 @@ from collections.abc import Sequence
 from pathlib import Path
 
 from ...config.cell import CellConfig
-from ...config.layout import _NUMBER, PORT
+from ...config.layout import NUMBER, PORT
 from ...config.password import read_password
 from ...config.secret import read_secret
 from ...text.tls import CA, replica_files
@@ -34,7 +34,7 @@ image:
 
 def pods_of(namespace: str, count: int, *, is_cluster: bool) -> list[str]:
     """Return the chart's pods of one cell as NAME=HOST. In a cluster, `{cell}` stands for the cell's number."""
-    names = [f"cell-{_NUMBER}-{index}" if is_cluster else f"fastpaxos-{index}" for index in range(count)]
+    names = [f"cell-{NUMBER}-{index}" if is_cluster else f"fastpaxos-{index}" for index in range(count)]
     return [f"{name}={name}.peers.{namespace}.svc" for name in names]
 
 
@@ -49,7 +49,7 @@ def write_for_chart(out: Path, cells: Sequence[CellConfig], namespace: str) -> t
     is_cluster = first.path.name != CONFIG
     pods = pods_of(namespace, len(first.replicas), is_cluster=is_cluster)
     for number, cell in enumerate(cells, 1):
-        _check_fit(cell, [f"{pod.replace(_NUMBER, str(number))}:{PORT}" for pod in pods])
+        _check_fit(cell, [f"{pod.replace(NUMBER, str(number))}:{PORT}" for pod in pods])
     read_secret(out / SECRET)
     read_password(first)
     directory = out / "kubernetes"  # `kubectl create secret --from-file` leaves directories out

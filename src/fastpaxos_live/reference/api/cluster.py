@@ -7,7 +7,7 @@ from ...spec.limits import DATABASES_MAX, FAR_MS, SCAN_BYTES_MAX, SCAN_SLOTS_MAX
 from ...spec.operations import PUBLISH_RELAYED
 from ..replica.state import ReplicaState
 from ..store.cluster import Export
-from ..store.store import _FOREIGN_KEYS, scan
+from ..store.store import FOREIGN_KEYS, scan
 
 _ITEM, _WRITE = packing(ItemHead), packing(spec.WriteRecord)
 
@@ -22,7 +22,7 @@ class ReplicaCluster(ReplicaState):
         return ClusterState(
             record.steps, record.phase, bool(record.is_suspended), max(record.epoch, shared.epoch), shared.stamp,
             shared.time_ms, self.times.master_ms(), export is not None and not export.is_broken,
-            export.bytes if export else 0, kept, shared._is_time_held)
+            export.bytes if export else 0, kept, shared.is_time_held)
 
     def cell_clock(self) -> CellClock:
         return CellClock(self.times.base_ms, self.times.base_us, self.dbs.shared.offset_ms)
@@ -30,7 +30,7 @@ class ReplicaCluster(ReplicaState):
     def copy_clock(self, base_ms: int, base_us: int, number: int = 0) -> bool:
         if self.log.leads():
             return False
-        self.times.base_ms, self.times.base_us, self.times._is_used = base_ms, base_us, base_ms > 0
+        self.times.base_ms, self.times.base_us, self.times.is_used = base_ms, base_us, base_ms > 0
         self.times.number = number
         self.clock(base_us, self._wall_ms)
         return True
@@ -53,17 +53,17 @@ class ReplicaCluster(ReplicaState):
     def cluster_map(self) -> bytes:
         return self.dbs.shared.cluster.map
 
-    def _propose_steps(self, steps: bytes) -> None:
+    def propose_steps(self, steps: bytes) -> None:
         self._clustering.propose(steps)
 
     def require_map(self, is_on: bool) -> bool:
         is_on, self._clustering.needs_map = self._clustering.needs_map, is_on
         return is_on
 
-    def _hold_writes(self, is_on: bool) -> None:
+    def hold_writes(self, is_on: bool) -> None:
         self._clustering.holds_writes = is_on and self.log.serving()
 
-    def _begin_export(self, slots: bytes, bytes_max: int) -> bool:
+    def begin_export(self, slots: bytes, bytes_max: int) -> bool:
         if len(slots) != spec.SLOTS_OF_CLUSTER:
             raise ValueError("there must be a byte for each slot")
         cluster, export = self.dbs.shared.cluster, Export(slots, bytes_max)
@@ -72,7 +72,7 @@ class ReplicaCluster(ReplicaState):
         cluster.export = export
         return True
 
-    def _step_export(self) -> SnapshotStep:
+    def step_export(self) -> SnapshotStep:
         export = self.dbs.shared.cluster.export
         if export is None or not export.is_copying:
             return SnapshotStep(SNAPSHOT_LAST, 0, 0, 0, b"")
@@ -82,7 +82,7 @@ class ReplicaCluster(ReplicaState):
             self.dbs.end_snapshot()
         return step
 
-    def _take_writes(self, bytes_max: int) -> bytes:
+    def take_writes(self, bytes_max: int) -> bytes:
         export, writes, weight = self.dbs.shared.cluster.export, [], 0
         while export is not None and export.writes and weight < bytes_max:
             writes.append(export.writes.popleft())
@@ -90,18 +90,18 @@ class ReplicaCluster(ReplicaState):
             weight += len(writes[-1]) + _WRITE.unpack_from(writes[-1])[3]
         return b"".join(writes)
 
-    def _end_export(self) -> None:
+    def end_export(self) -> None:
         cluster = self.dbs.shared.cluster
         if cluster.export is not None and cluster.export.is_copying:
             self.dbs.end_snapshot()
         cluster.export = None
 
-    def _foreign_keys(self, database: int, cursor: int) -> tuple[int, bytes]:
+    def foreign_keys(self, database: int, cursor: int) -> tuple[int, bytes]:
         store = self.dbs.of(database % DATABASES_MAX)
-        cursor, keys = scan(store, cursor, spec.SWEPT_KEYS, SCAN_BYTES_MAX, SCAN_SLOTS_MAX, _FOREIGN_KEYS)
+        cursor, keys = scan(store, cursor, spec.SWEPT_KEYS, SCAN_BYTES_MAX, SCAN_SLOTS_MAX, FOREIGN_KEYS)
         return cursor, b"".join(_ITEM.pack(len(key), 0) + key for key in keys)
 
-    def _publish(self, channel: bytes, message: bytes) -> None:
+    def publish(self, channel: bytes, message: bytes) -> None:
         if self.log.serving():
             self.pushes.publish(channel, message, PUBLISH_RELAYED)
 

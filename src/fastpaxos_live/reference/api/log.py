@@ -132,12 +132,12 @@ class LogInterface:
         self.log.check(peer, 0)
         self.log.meet(peer, disk_id, begun)
 
-    def _sub_lease_wait(self) -> int:
-        return self.log._sub_lease_wait()
+    def sub_lease_wait(self) -> int:
+        return self.log.sub_lease_wait()
 
-    def _note_death(self, peer: int, wait_us: int) -> None:
+    def note_death(self, peer: int, wait_us: int) -> None:
         self.log.check(peer, 0)
-        self.log._note_death(peer, wait_us)
+        self.log.note_death(peer, wait_us)
 
     def open_peer(self, peer: int, channel: int) -> None:
         self.close_peer(peer, channel)

@@ -138,7 +138,7 @@ class Probe(LogSteps):
                 self._dbs.expire(time_ms)
             run(self._dbs, data, 0, time_ms, self._resp, out)
             if kind == WRITE:
-                self._dbs._expire_fields()
+                self._dbs.expire_fields()
 
     def waiting(self) -> int:
         """Return the number of bytes kept for an incomplete request."""
@@ -160,7 +160,7 @@ class Probe(LogSteps):
     def expire(self, time_ms: int) -> None:
         """Begin a log entry that takes effect at `time_ms`: every key whose deadline is at or before it disappears."""
         self._dbs.expire(time_ms)
-        self._dbs._expire_fields()
+        self._dbs.expire_fields()
 
     def reads_expired(self, operation: bytes, clock_ms: int) -> bool:
         """Return whether this read touches a key whose deadline the clock has reached."""
@@ -209,7 +209,7 @@ class Probe(LogSteps):
 
     def _metered(self) -> int:
         """Return what the meter would have counted for all members so far."""
-        return self._dbs._cost
+        return self._dbs.cost
 
     def stored(self) -> int:
         """Return the bytes that all entries take in a snapshot."""
@@ -246,7 +246,7 @@ class Probe(LogSteps):
         self._dbs.expire(header.time_ms)
         for at in op_places(value, VALUE_BYTES):
             run(self._dbs, value, at, header.time_ms, 2, None)
-        self._dbs._expire_fields()
+        self._dbs.expire_fields()
         return header.operations
 
     def is_sound(self, value: bytes) -> bool:

@@ -190,7 +190,7 @@ class Replica(LogInterface, ReplicaTools, ReplicaCluster):
         self.pushes.count_receivers, self.pushes.has_subscribers = count, is_here
 
     def answer_scripts(self, answer: Callable[[list[bytes], int, int], bytes]) -> None:
-        self.scripts._driver = answer
+        self.scripts.driver = answer
 
     def answer_locally(self, wall_ns: Callable[[], int], syncs: bool) -> None:
         self.replies.local.clock, self.replies.local.syncs = wall_ns, syncs
@@ -243,7 +243,7 @@ class Replica(LogInterface, ReplicaTools, ReplicaCluster):
         limit_encodings(limits)
 
     def choose_eviction(self, policy: int, revision: int) -> None:
-        self._eviction.choose(policy, revision)
+        self.eviction.choose(policy, revision)
 
     def limit_memory(self, size: int) -> None:
         self.admission.memory_max = size or INSTANCE_MAX
@@ -260,7 +260,7 @@ class Replica(LogInterface, ReplicaTools, ReplicaCluster):
         self.admission.batches.is_disk_lost = is_lost
 
     def refuse_requests(self) -> None:
-        self.requests.is_stopping = self.blocking._is_stopping = True
+        self.requests.is_stopping = self.blocking.is_stopping = True
         self.pause_clients(PAUSE_NONE)
         self.log.retire()
 
@@ -275,7 +275,7 @@ class Replica(LogInterface, ReplicaTools, ReplicaCluster):
         super().close_peer(peer, channel)
         if channel == 1:
             self.forwarding.on_channel_closed(peer)
-            self.pushes._remind_at = 0  # before clients subscribe there, if it opens now
+            self.pushes.remind_at = 0  # before clients subscribe there, if it opens now
 
     # --- inspection
     def status(self) -> dict[str, Any]:
@@ -295,7 +295,7 @@ class Replica(LogInterface, ReplicaTools, ReplicaCluster):
             "log": self.log.memory(),
             "clients": self.clients.bytes,
             "limit": limit if limit < INSTANCE_MAX else 0,
-            "uses": self.dbs._uses.memory if self.dbs._uses else 0,
+            "uses": self.dbs.uses.memory if self.dbs.uses else 0,
             "refused": self.admission.refused_memory,
         }
 
@@ -327,7 +327,7 @@ class Replica(LogInterface, ReplicaTools, ReplicaCluster):
         return interfaces.SnapshotStep(*self.dbs.step_snapshot())
 
     def end_snapshot(self) -> None:
-        if not self.dbs._is_copying():
+        if not self.dbs.is_copying():
             self.dbs.end_snapshot()
 
     def begin_log(self, position: int, instance: int, history: int, members: bytes) -> None:
@@ -401,7 +401,7 @@ def status(replica: ReplicaState) -> dict[str, Any]:
         "followers": {id: interfaces.Follower(seen.acked[id], seen.silent_us[id]) for id in sorted(peers)},
         "linked": seen.linked,
         "databases": databases,
-        "timed_hashes": {number: len(replica.dbs.of(number)._by_field) for number in databases},
+        "timed_hashes": {number: len(replica.dbs.of(number).by_field) for number in databases},
         "keys": sum(size.keys for size in databases.values()),
         "keys_expiring": sum(size.expiring for size in databases.values()),
         "sessions": replica.dbs.of(SESSIONS_AT).size,
@@ -416,12 +416,12 @@ def status(replica: ReplicaState) -> dict[str, Any]:
         "clients": len(replica.clients.local),
         "log_position": seen.position,
         "log_begins": replica.log.compacted(),
-        "snapshot_kept_percent": replica.dbs.kept_percent(replica._eviction.snapshot_bytes()),
+        "snapshot_kept_percent": replica.dbs.kept_percent(replica.eviction.snapshot_bytes()),
         "disk_full": seen.disk_full,
         "time_ms": replica.times.time_ms,
         "promised": seen.promised,
         "elections": replica.elections,
-        "long_steps": replica.scripts._long_steps.count,
+        "long_steps": replica.scripts.long_steps.count,
         "long_step": replica.times.now < replica.log.excused_until(),
         "clock_offset_ms": replica.dbs.shared.offset_ms,
         "timed_epoch": replica.dbs.shared.timed_epoch,

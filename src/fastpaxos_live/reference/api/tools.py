@@ -55,7 +55,7 @@ class ReplicaTools(ReplicaState):
         return [waiter.client.id for waiter in self.waiters.all if waiter.is_blocked]
 
     def waiting(self) -> Waiting:
-        return Waiting(self.waiters.blocked, len(self.waiters.deadlines), self.waiters._own_keys)
+        return Waiting(self.waiters.blocked, len(self.waiters.deadlines), self.waiters.own_keys)
 
     def unblock_client(self, conn: int, how: int) -> bool:
         return self.blocking.unblock(self.clients.local[conn], how)

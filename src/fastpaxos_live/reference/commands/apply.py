@@ -174,11 +174,11 @@ def _perform(
         return ERR_WRONGTYPE
     finally:
         end_call(call)
-        if all._uses and (op.opcode not in IS_NO_USE or op.opcode == OP_EXISTS and op.flags & EXISTS_USES):
+        if all.uses and (op.opcode not in IS_NO_USE or op.opcode == OP_EXISTS and op.flags & EXISTS_USES):
             store = all.of(op_database(data, at))
             for key in call.keys[: part_keys(bytes(data[at : at + OP_BYTES]))]:
                 if store.peek(key):
-                    all._uses.note(store._hash(key) + store.number)
+                    all.uses.note(store.hash(key) + store.number)
 
 
 _ENGINE = Engine(_execute, handled_bytes, _CHECK)
@@ -196,7 +196,7 @@ def shows_time_left(all: Databases, data: bytes | memoryview, at: int) -> bool:
 
 def _has_deadline(all: Databases, part: bytes) -> bool:
     store, key = all.of(op_database(part, 0)), op_decode(part, 0).items[0][0]
-    return (store._first_field(key) if op_code(part, 0) == OP_HTTL else store.deadline(key)) > 0
+    return (store.first_field(key) if op_code(part, 0) == OP_HTTL else store.deadline(key)) > 0
 
 
 def reads_expired(all: Databases, data: bytes | memoryview, at: int, clock_ms: int) -> bool:
@@ -213,9 +213,9 @@ def reads_expired(all: Databases, data: bytes | memoryview, at: int, clock_ms: i
 
 def _reads_expired(all: Databases, part: bytes, clock_ms: int) -> bool:
     store = all.of(op_database(part, 0))
-    if 0 < store._next_field <= clock_ms and op_code(part, 0) not in KEYLESS:
+    if 0 < store.next_field <= clock_ms and op_code(part, 0) not in KEYLESS:
         keys = (key for key, _ in op_decode(part, 0).items)
-        if op_code(part, 0) in ON_OTHER_KEYS or any(0 < store._first_field(key) <= clock_ms for key in keys):
+        if op_code(part, 0) in ON_OTHER_KEYS or any(0 < store.first_field(key) <= clock_ms for key in keys):
             return True
     if not 0 < store.next_deadline <= clock_ms:
         return False

@@ -18,7 +18,7 @@ from .call import Call, Engine
 from .lists import visits_lmpop
 from .sorted_sets_pops import visits_zmpop
 from .streams_idle import longest_idle
-from .streams_read import _options, stream_unread, xread_group
+from .streams_read import read_options, stream_unread, xread_group
 
 _OF_GROUPS = OP_XREADGROUP, OP_XREADGROUP_CLAIM
 _AWAITS = {OP_BZPOP: AWAITS_ZSET, OP_BZMPOP: AWAITS_ZSET, OP_XREAD: AWAITS_ENTRIES}
@@ -33,24 +33,24 @@ def awaited(all: Databases, pop: bytes) -> tuple[int, bytes, list[bytes]]:
     return _AWAITS.get(op.opcode, AWAITS_LIST), group, keys[:1] if op.opcode in MOVES else keys
 
 
-def _wanted(all: Databases, pop: bytes) -> int:
+def elements_wanted(all: Databases, pop: bytes) -> int:
     """Return how many elements an operation of BLOCKS takes from a key that has enough, up to WANTED_MAX."""
     call, count = Call(cast(Engine, None), all, 0, op_decode(pop, 0), 0, 2, False), 1
     if call.opcode in _OF_GROUPS:
-        count = max(_options(call).most, 0) or WANTED_MAX
+        count = max(read_options(call).most, 0) or WANTED_MAX
     elif call.opcode in (OP_BLMPOP, OP_BZMPOP):
         count = visits_lmpop(call) if call.opcode == OP_BLMPOP else visits_zmpop(call)
     return min(max(count, 1), WANTED_MAX)
 
 
-def _claims_after_ms(all: Databases, pop: bytes) -> int:
+def claims_after_ms(all: Databases, pop: bytes) -> int:
     """Return the idle time after which an operation of BLOCKS takes a pending entry; -1: it takes none."""
     if op_code(pop, 0) != OP_XREADGROUP_CLAIM:
         return -1
-    return _options(Call(cast(Engine, None), all, 0, op_decode(pop, 0), 0, 2, False)).idle_ms
+    return read_options(Call(cast(Engine, None), all, 0, op_decode(pop, 0), 0, 2, False)).idle_ms
 
 
-def _longest_idle(store: Store, key: bytes, group: bytes) -> tuple[int, int]:
+def longest_idle_in(store: Store, key: bytes, group: bytes) -> tuple[int, int]:
     """See `longest_idle`."""
     found = store.peek_collection(key)
     return longest_idle(found, group) if found is not None and found.type == TYPE_STREAM else (INTEGER_MAX, 0)

@@ -63,7 +63,7 @@ class Growth:
         if op_code(operation, 0) == spec.OP_SESSION:
             [(id, write)] = op_decode(operation, 0).items
             if has_long_reply(write):
-                self._add(_place(id), SESSION_REPLY_BYTES_MAX, 0)
+                self._add(grown_place(id), SESSION_REPLY_BYTES_MAX, 0)
         for part in op_parts(operation):
             if not is_read(op_code(part, 0)):
                 self._note(all, part, growths)
@@ -96,9 +96,9 @@ class Growth:
             self.memory += _filled_bytes(all.of(op_database(part, 0)), items[0][0], made, growths)
         for key, value in items:
             if opcode in spec.APPENDS:
-                self._add(_place(key), 0, len(value))
+                self._add(grown_place(key), 0, len(value))
             elif max(made, len(value)) > GROWN_BYTES:
-                self._add(_place(key), max(made, len(value)), 0)
+                self._add(grown_place(key), max(made, len(value)), 0)
 
     def _add(self, place: int, made: int, appended: int) -> None:
         before = self.places.get(place, Grown())
@@ -116,7 +116,7 @@ class Growth:
             self._add(place, made, appended)
 
 
-def _place(key: bytes) -> int:
+def grown_place(key: bytes) -> int:
     # This does not depend on the secret of the cell, which may change: all replicas must agree on `handled_bytes`.
     return xxh64_intdigest(key) % GROWN_PLACES
 
@@ -148,38 +148,38 @@ def longest(all: Databases, part: bytes, key: bytes, growths: Sequence[Growth]) 
     numbers = range(DATABASES_MAX) if any(growth.swaps for growth in growths) else [number]
     size, appended = max(length(all.of(number), key) for number in numbers), 0
     for growth in growths:
-        made, more = growth.places.get(_place(key), (0, 0)) if growth.places else (0, 0)
+        made, more = growth.places.get(grown_place(key), (0, 0)) if growth.places else (0, 0)
         size = max(size, made, min(growth.largest, GROWN_BYTES))
         appended += more
     most = LARGE_VALUE_BYTES_MAX if all.level >= LEVEL_LARGE_VALUES else spec.REPLY_BYTES_MAX
     return min(size + appended, max(size, most))
 
 
-def _lengths(all: Databases, part: bytes, op: Operation, growths: Sequence[Growth]) -> list[int]:
+def longest_values(all: Databases, part: bytes, op: Operation, growths: Sequence[Growth]) -> list[int]:
     return [longest(all, part, key, growths) for key, _ in op.items] if part_keys(part) else []
 
 
 # --- handled bytes: the values that an operation returns, copies or reads
-def _returns_values(part: bytes) -> bool:
+def returns_values(part: bytes) -> bool:
     return op_code(part, 0) in spec.GIVES_VALUE or op_code(part, 0) in spec.COPIES or gives_value(part)
 
 
-def _handled(
+def handled_by(
     all: Databases, part: bytes, op: Operation, growths: Sequence[Growth], changes: Changes | None = None
 ) -> Handled:
-    if not _returns_values(part) and op.opcode not in spec.TAKES_LONG:
+    if not returns_values(part) and op.opcode not in spec.TAKES_LONG:
         return Handled(0)
     members = members_handled(all, part, growths)
     if op.opcode in spec.ON_MEMBERS:
         returned, read = _HANDLED[op.opcode](op, []) if op.opcode in _HANDLED else (0, 0)
         return Handled(members + returned, read)
-    lengths = _lengths(all, part, op, growths)
+    lengths = longest_values(all, part, op, growths)
     if op.opcode in _HANDLED:
         return _HANDLED[op.opcode](op, lengths)
     total, made = sum(lengths), made_bytes(part)
     if all.level >= LEVEL_PIECES and _reads_part(op):
         return Handled(0, min(_part_read(op, total), total))
-    if _returns_values(part):
+    if returns_values(part):
         return Handled(total + members)
     before = 0 if is_read(op.opcode) else total  # a write reads the old value for its checksum
     read = max(made, total) + before
@@ -213,7 +213,7 @@ def handled_bytes(all: Databases, parts: Iterable[bytes], growths: Sequence[Grow
     growths = [growth, *growths]
     changes = Changes() if all.level >= LEVEL_CHANGES else None
     for part in parts:
-        returned, read = _handled(all, part, op_decode(part, 0), growths, changes)
+        returned, read = handled_by(all, part, op_decode(part, 0), growths, changes)
         total += returned + read // spec.HANDLED_SHARE
         if total > spec.HANDLED_BYTES_MAX:
             break

@@ -178,9 +178,9 @@ class Call:
             self._afforded = members
         cost = _cost_of_members(self.opcode, visited, changed) if members > AFFORDED_LEAST else 0
         if cost > self._cost:
-            self.all._cost += cost - self._cost
+            self.all.cost += cost - self._cost
             self._cost = cost
-            if 0 < self.all._cost_max < cost:
+            if 0 < self.all.cost_max < cost:
                 raise Refused(ERR_VISITED)  # nobody sees it: the request has exceeded its budget
         if changed > CHANGED_MAX and self.opcode in READS and self.all.level >= LEVEL_UNIONS:
             raise Refused(ERR_COMBINED)

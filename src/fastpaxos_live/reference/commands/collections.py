@@ -75,15 +75,15 @@ def commit(call: Call, c: Collection, event: int) -> None:
     c.exists, c.changed = stays, False
 
 
-def _remove_hidden(call: Call, c: Collection, fields: list[bytes]) -> None:
+def remove_hidden(call: Call, c: Collection, fields: list[bytes]) -> None:
     """Remove those of these fields that are hidden. A write on a hash begins so, and need not look for them again."""
     for field in fields if timed_fields.hidden(c, call.all.shared.time_ms) else ():
         if timed_fields.is_hidden(c, field, call.all.shared.time_ms):
-            call.all.shared._expired_fields += timed_fields.delete(c, field)
+            call.all.shared.expired_fields += timed_fields.delete(c, field)
     commit(call, c, EVENT_HEXPIRED)
 
 
-def _visible(call: Call, c: Collection) -> Collection:
+def visible(call: Call, c: Collection) -> Collection:
     """Return the collection of the first key without hidden fields, for a read of all of it. Raises Refused."""
     if not (hidden := timed_fields.hidden(c, call.all.shared.time_ms)):
         return c

@@ -26,11 +26,11 @@ from ...spec.limits import CHECKED_BYTES, DATABASES_MAX
 from ...spec.types.streams import OP_XCLAIM
 from ..store.databases import Databases
 from ..store.store import Store
-from .bounds import Growth, _lengths, _returns_values, length, made_bytes
+from .bounds import Growth, length, longest_values, made_bytes, returns_values
 from .call import span_bound
 from .groups import functions
 from .rehash import Changes, may_shorten
-from .reply_bounds import _BOUND
+from .reply_bounds import BOUND
 from .weights import members_handled
 
 _COST: dict[int, Callable[[Store, Operation, list[int], int], int]] = functions("cost")
@@ -56,7 +56,7 @@ def cost(all: Databases, operation: bytes) -> int:
     return max(_Costing(all, chosen).total(fixed) for chosen in (parts[tests : tests + then], parts[tests + then :]))
 
 
-def _cost_ahead(all: Databases, part: bytes, changes: Changes) -> int:
+def cost_ahead(all: Databases, part: bytes, changes: Changes) -> int:
     """Return what the meter counts before an operation without parts runs: all but its members.
 
     `changes` has the long values that the earlier ones have changed in place.
@@ -64,7 +64,7 @@ def _cost_ahead(all: Databases, part: bytes, changes: Changes) -> int:
     return _Costing(all, [part], changes).total(spec.COST_BYTE * op_size(part, 0))
 
 
-def _cost_behind(opcode: int, of_members: int, replied: int) -> int:
+def cost_behind(opcode: int, of_members: int, replied: int) -> int:
     """Return what it counts afterwards, for the members that the operation has afforded, and for its reply."""
     if opcode not in spec.VISITS and not of_members:
         return 0
@@ -105,15 +105,15 @@ class _Costing:
             each += spec.COST_SWAPPED_KEY * sum(map(self._all.has_keys, range(DATABASES_MAX)))
         doubling = spec.SEARCHES_EACH, spec.IN_TWO_ORDERS, spec.ON_PENDING
         words = op_words(part) << sum(op_code(part, 0) in opcodes for opcodes in doubling)
-        if op_code(part, 0) in spec.DROPS_DEADLINES and self._all.of(op_database(part, 0))._next_field:
+        if op_code(part, 0) in spec.DROPS_DEADLINES and self._all.of(op_database(part, 0)).next_field:
             words *= spec.COST_TIMED_FACTOR
         return each * (part_keys(part) + words)
 
     def _of_part(self, part: bytes) -> int:
         # Returns the rest of the cost of a part.
         op, store = op_decode(part, 0), self._all.of(op_database(part, 0))
-        if op.opcode in spec.ON_ALL_KEYS and op.opcode in _BOUND:
-            return _BOUND[op.opcode](store, op, self._growth.largest) + spec.COST_PATTERN_BYTE * (len(part) - OP_BYTES)
+        if op.opcode in spec.ON_ALL_KEYS and op.opcode in BOUND:
+            return BOUND[op.opcode](store, op, self._growth.largest) + spec.COST_PATTERN_BYTE * (len(part) - OP_BYTES)
         cost = self._of_filling(part) if self._fills and not is_read(op.opcode) else 0
         if not part_keys(part):
             return cost
@@ -124,7 +124,7 @@ class _Costing:
             return cost + spec.COST_CLAIM * op_words(part)
         if op.opcode in spec.ON_MEMBERS:
             return cost + (_COST[op.opcode](store, op, [], 0) if op.opcode in _COST else 0)
-        lengths = _lengths(self._all, part, op, [self._growth])
+        lengths = longest_values(self._all, part, op, [self._growth])
         cost += spec.COST_READ_KIB * sum(size for size in lengths if size <= CHECKED_BYTES) >> 10
         usual = self._of_values(part, op, sum(lengths))
         return cost + (_COST[op.opcode](store, op, lengths, usual) if op.opcode in _COST else usual)
@@ -133,7 +133,7 @@ class _Costing:
         # Returns the cost that follows from the properties, for values of that size in all.
         if op.opcode in spec.ON_RANGE:
             size = span_bound(op.items[0][1], size)
-        if _returns_values(part):
+        if returns_values(part):
             is_refused = size > spec.REPLY_BYTES_MAX and op.opcode in spec.LIMITS_SUM
             return 0 if is_refused else spec.COST_COPIED_KIB * size >> 10
         read = size if op.opcode in spec.TAKES_LONG else 0

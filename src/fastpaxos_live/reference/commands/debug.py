@@ -83,7 +83,7 @@ def run_object(call: Call) -> bytes:
         return bulk(encoding)
     if call.flags == spec.OBJECT_REFCOUNT:
         return integer(references)
-    uses, hash = call.all._uses, call.store._hash(key) + call.store.number
+    uses, hash = call.all.uses, call.store.hash(key) + call.store.number
     if uses and uses.by_frequency:
         return ERR_IDLETIME if call.flags == spec.OBJECT_IDLETIME else integer(uses.frequency(hash))
     idle_ms = uses.idle_ms(hash) if uses else 0

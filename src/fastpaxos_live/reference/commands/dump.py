@@ -38,17 +38,17 @@ from ...spec.types.dump import (
 )
 from ..store import fields
 from .call import Call
-from .collections import _visible, new_collection, store
+from .collections import new_collection, store, visible
 from .dump_items import (
     KINDS,
     NAMES,
-    _fields_of_words,
-    _words_of_field,
+    fields_of_words,
     fill,
     items_of,
     items_of_words,
     shifted_item,
     words_of,
+    words_of_field,
 )
 from .options import Options
 from .request import Encoded, Refused, Request, option_of
@@ -64,7 +64,7 @@ def run_dump(call: Call) -> bytes:
     c = call.store.collection(key)
     if c is None:  # the memory is corrupt
         return call.null
-    c = _visible(call, c)
+    c = visible(call, c)
     if c.type == TYPE_STREAM:
         extra = c.ordered_count(TREE_EXTRA)
         call.afford(c.count + extra, 0, afforded_bytes(c, range(c.count)) + c.ordered_bytes(TREE_EXTRA, 0, extra))
@@ -123,10 +123,10 @@ def _words(payload: bytes, size_max: int) -> tuple[int, int, bytes]:
     if (name := NAMES[TYPE_HASH] if is_timed else type_of(encoding, is_valkey)) is None:
         raise Malformed("the type is unknown")
     words: list[bytes] = []
-    size, items = 4, reader._timed_fields(encoding, is_valkey) if is_timed else reader.items(encoding)
+    size, items = 4, reader.timed_fields(encoding, is_valkey) if is_timed else reader.items(encoding)
     try:
         for count, item in enumerate(items, 1):
-            more = _words_of_field(*item) if is_timed else words_of(KINDS[name], item)
+            more = words_of_field(*item) if is_timed else words_of(KINDS[name], item)
             words += more
             size += sum(map(len, more)) + 4 * len(more)
             if count > CHANGED_MAX or size > size_max:
@@ -150,7 +150,7 @@ def run_restore_words(call: Call) -> bytes:
     c = new_collection(call, call.flags >> RESTORE_TYPE_AT & RESTORE_TYPE_MASK)
     is_timed, offset_ms = call.opcode == OP_RESTORE_FIELDS, call.all.shared.offset_ms
     try:
-        items = _fields_of_words(call.words, offset_ms) if is_timed else items_of_words(c.type, call.words)
+        items = fields_of_words(call.words, offset_ms) if is_timed else items_of_words(c.type, call.words)
         fill(c, (shifted_item(item, -offset_ms) for item in items), call.all.level)
     except Malformed:
         return ERR_DATA
@@ -158,7 +158,7 @@ def run_restore_words(call: Call) -> bytes:
     if 0 < deadline <= call.time_ms:
         call.changed(call.store.delete(key))
     else:
-        call.all.shared._timed_fields += fields.timed(c)
+        call.all.shared.timed_fields += fields.timed(c)
         store(call, 0, c, EVENT_RESTORE, deadline)
         call.changed()
     return OK

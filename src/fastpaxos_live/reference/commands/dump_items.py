@@ -59,11 +59,11 @@ def words_of(kind: int, item: Item) -> list[bytes]:
     return [item[0], DOUBLE.pack(item[1])] if kind == TYPE_ZSET else list(item)
 
 
-def _words_of_field(field: bytes, value: bytes, deadline: int = 0) -> list[bytes]:
+def words_of_field(field: bytes, value: bytes, deadline: int = 0) -> list[bytes]:
     return [field, value, deadline.to_bytes(8, "little")]
 
 
-def _fields_of_words(words: list[bytes], offset_ms: int = 0) -> Iterator[Item]:
+def fields_of_words(words: list[bytes], offset_ms: int = 0) -> Iterator[Item]:
     # Yields the items in any words of OP_RESTORE_FIELDS. Raises Malformed.
     if len(words) % 3:
         raise Malformed("words are missing")

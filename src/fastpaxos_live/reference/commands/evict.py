@@ -20,7 +20,7 @@ def run_evict(call: Call) -> bytes:
             if (entry := store.find(key)) and entry.version == int.from_bytes(victim[:-1], "little"):
                 if call.all.shared.feed.is_on:
                     call.all.shared.feed.add(EVENT_EVICTED, store.number, key)
-                store._drop(key, entry)
-                call.all.shared._evicted += 1
+                store.drop(key, entry)
+                call.all.shared.evicted += 1
                 export_eviction(call.all, store.number, key)
     return OK

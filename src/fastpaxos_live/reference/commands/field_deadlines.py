@@ -11,7 +11,7 @@ from ...spec.types import hashes as spec
 from ..store import fields as timed_fields
 from ..store.collection import Collection
 from .call import Call
-from .collections import _remove_hidden, collection, commit, report
+from .collections import collection, commit, remove_hidden, report
 from .options import Options
 from .request import Refused, option_of
 
@@ -119,7 +119,7 @@ def _move_deadline(call: Call, c: Collection, field: bytes, deadline: int) -> in
         timed_fields.delete(c, field)
         return spec.FIELD_DELETED
     timed_fields.set_deadline(c, field, deadline)
-    call.all.shared._timed_fields += deadline > 0
+    call.all.shared.timed_fields += deadline > 0
     return spec.FIELD_CHANGED
 
 
@@ -128,7 +128,7 @@ def _commit_deadlines(call: Call, c: Collection, deadline: int) -> None:
 
 
 def _get_and_move(call: Call, c: Collection, fields: list[bytes], deadline: int, *, moves: bool) -> bytes:
-    _remove_hidden(call, c, fields)
+    remove_hidden(call, c, fields)
     call.afford(len(fields), 0, sum(len(c.get(field) or b"") for field in fields))
     replies = []
     for field in fields:
@@ -160,7 +160,7 @@ def run_hexpire(call: Call) -> bytes:
     c, form = collection(call, 0, TYPE_HASH), call.flags & (spec.FIELDS_SECONDS | spec.FIELDS_ABSOLUTE)
     deadline = _deadline(call, Options(call.words, 0), form, _TOO_LATE[form])
     condition, fields = _expire_options(call)
-    _remove_hidden(call, c, fields)
+    remove_hidden(call, c, fields)
 
     def expire(field: bytes) -> int:
         if c.get(field) is None:
@@ -176,7 +176,7 @@ def run_hexpire(call: Call) -> bytes:
 
 def run_hpersist(call: Call) -> bytes:
     c, fields = collection(call, 0, TYPE_HASH), _last_fields(call, 0)
-    _remove_hidden(call, c, fields)
+    remove_hidden(call, c, fields)
 
     def persist(field: bytes) -> int:
         if c.get(field) is None:
@@ -203,7 +203,7 @@ def run_hsetex(call: Call) -> bytes:
     c, fields = collection(call, 0, TYPE_HASH), words[::2]
     if flags & (_KEY_MISSING if c.exists else _KEY_PRESENT):
         return integer(0)
-    _remove_hidden(call, c, fields)
+    remove_hidden(call, c, fields)
     if flags & (FLAG_NX | FLAG_XX) and any((c.get(field) is None) != bool(flags & FLAG_NX) for field in fields):
         return integer(0)
     for field, value in zip(fields, words[1::2], strict=True):

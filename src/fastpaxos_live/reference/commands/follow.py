@@ -12,7 +12,7 @@ from ...codec.ops import Operation
 from ...codec.reply import bulk
 from ...spec.errors import ERR_POSITION
 from ...spec.limits import POSITION_BYTES_MAX, USERS_AT
-from ..store.databases import _POSITION_KEY, Databases
+from ..store.databases import POSITION_KEY, Databases
 from ..store.store import Store
 from .call import Call
 
@@ -20,7 +20,7 @@ REPLICA_PREFIX = b"replica:"
 
 
 def is_replica(all: Databases) -> bool:
-    return all.shared._is_time_held and (all.of(USERS_AT).get(_POSITION_KEY) or b"").startswith(REPLICA_PREFIX)
+    return all.shared.is_time_held and (all.of(USERS_AT).get(POSITION_KEY) or b"").startswith(REPLICA_PREFIX)
 
 
 @contextmanager
@@ -36,14 +36,14 @@ def seen_at(all: Databases, time_ms: int) -> Iterator[None]:
 def run_follow(call: Call) -> bytes:
     """Replace the position if it is the expected one, and return what it was. An empty one is none."""
     store, [(expected, new)] = call.all.of(USERS_AT), call.items
-    before = store.whole(_POSITION_KEY) or b""
+    before = store.whole(POSITION_KEY) or b""
     if len(new) > POSITION_BYTES_MAX:
         return ERR_POSITION
     if before == expected and new:
-        store.put(_POSITION_KEY, new, 0)
+        store.put(POSITION_KEY, new, 0)
     elif before == expected:
-        store.delete(_POSITION_KEY)
-    call.all._note_position()
+        store.delete(POSITION_KEY)
+    call.all.note_position()
     return bulk(before)
 
 

@@ -85,10 +85,10 @@ def covering(center: Position, across_m: float, along_m: float, reach_m: float) 
         across = across_m / EARTH_RADIUS_M / cosine((abs(latitude) + along) * RADIANS) / RADIANS
         if not (_covers(longitude, across, LONGITUDE_MAX, bits) and _covers(latitude, along, LATITUDE_MAX, bits)):
             bits -= 1
-    return _cells_around(center, across, along, bits)
+    return cells_around(center, across, along, bits)
 
 
-def _cells_around(center: Position, across: float, along: float, bits: int) -> list[tuple[float, float]]:
+def cells_around(center: Position, across: float, along: float, bits: int) -> list[tuple[float, float]]:
     """Return the same for a grid of so many bits: the cell of the center, and its neighbors within these degrees."""
     longitude, latitude = center
     columns, rows = _moves(longitude, across, LONGITUDE_MAX, bits), _moves(latitude, along, LATITUDE_MAX, bits)

@@ -3,8 +3,8 @@
 from math import sqrt
 
 from ...spec.types.geo import GEO_BITS
-from .geo_grid import LATITUDE_MAX, LONGITUDE_MAX, Position, _cells_around
-from .geo_sphere import _QUARTER, RADIANS, arcsine, cosine, sine
+from .geo_grid import LATITUDE_MAX, LONGITUDE_MAX, Position, cells_around
+from .geo_sphere import QUARTER, RADIANS, arcsine, cosine, sine
 
 
 def _degrees(y: float, x: float) -> float:
@@ -12,9 +12,9 @@ def _degrees(y: float, x: float) -> float:
     length = sqrt(x * x + y * y)
     if length == 0:
         return 0.0
-    angle = arcsine(abs(y) / length) if abs(y) <= abs(x) else _QUARTER - arcsine(abs(x) / length)
+    angle = arcsine(abs(y) / length) if abs(y) <= abs(x) else QUARTER - arcsine(abs(x) / length)
     if x < 0:
-        angle = 2 * _QUARTER - angle
+        angle = 2 * QUARTER - angle
     return (-angle if y < 0 else angle) / RADIANS
 
 
@@ -34,7 +34,7 @@ def polygon_cells(vertices: list[Position]) -> list[tuple[float, float]]:
     across, along, bits = (east - west) / 2, (north - south) / 2, GEO_BITS
     while bits > 1 and (across * (1 << bits) > 2 * LONGITUDE_MAX or along * (1 << bits) > 2 * LATITUDE_MAX):
         bits -= 1
-    return _cells_around((west + across, south + along), across, along, bits)
+    return cells_around((west + across, south + along), across, along, bits)
 
 
 def encloses(vertices: list[Position], position: Position) -> bool:

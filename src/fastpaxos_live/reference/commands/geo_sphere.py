@@ -9,7 +9,7 @@ from math import factorial, sqrt
 
 EARTH_RADIUS_M = 6372797.560856  # the value that Redis uses
 RADIANS = 0.017453292519943295  # of a degree
-_QUARTER = 1.5707963267948966  # pi / 2
+QUARTER = 1.5707963267948966  # pi / 2
 _QUARTER_REST = 6.123233995736766e-17  # what a double lacks of pi / 2
 
 _SINE = [(-1) ** (n + 1) / float(factorial(2 * n + 3)) for n in range(8)]  # from x^3 on
@@ -44,8 +44,8 @@ def _square_rest(x: float) -> float:
 
 def _turned_sine(angle: float, quarters: int) -> float:
     """Return the sine of an angle from 0 to 5/4 pi, plus that many quarter turns."""
-    turns = (angle > _QUARTER / 2) + (angle > _QUARTER * 1.5)
-    near = angle - turns * _QUARTER  # exact
+    turns = (angle > QUARTER / 2) + (angle > QUARTER * 1.5)
+    near = angle - turns * QUARTER  # exact
     x = near - turns * _QUARTER_REST
     rest = (near - x) - turns * _QUARTER_REST
     square = x * x
@@ -74,12 +74,12 @@ def arcsine(x: float) -> float:
     if x <= 0.5:
         return x + x * (x * x) * _series(_ARCSINE, x * x)
     if x >= 1:
-        return _QUARTER
+        return QUARTER
     square = (1 - x) / 2  # asin x = pi / 2 - 2 asin sqrt of this
     root = sqrt(square)
     rest = ((square - root * root) - _square_rest(root)) / (2 * root)
-    head = _QUARTER - 2 * root
-    lost = ((_QUARTER - head) - 2 * root) + _QUARTER_REST
+    head = QUARTER - 2 * root
+    lost = ((QUARTER - head) - 2 * root) + _QUARTER_REST
     return head + (lost - 2 * (rest * (1 + square / 2) + root * square * _series(_ARCSINE, square)))
 
 

@@ -20,7 +20,7 @@ from ..store import fields as timed_fields
 from ..store.collection import Collection
 from ..store.store import Store
 from .call import Call
-from .collections import _remove_hidden, collection, commit
+from .collections import collection, commit, remove_hidden
 
 
 def _value(call: Call, field: bytes) -> bytes | None:
@@ -29,7 +29,7 @@ def _value(call: Call, field: bytes) -> bytes | None:
 
 def _open_for(call: Call, fields: list[bytes]) -> Collection:
     c = collection(call, 0, TYPE_HASH)
-    _remove_hidden(call, c, fields)
+    remove_hidden(call, c, fields)
     return c
 
 

@@ -27,7 +27,7 @@ from ...spec.types.hashes import (
 from ..store import fields
 from ..store.collection import Collection, Record
 from .call import Call
-from .collections import _remove_hidden, _visible, collection, commit
+from .collections import collection, commit, remove_hidden, visible
 from .options import Options
 from .request import Refused
 from .scan import SCAN_COUNT, parse_cursor
@@ -77,7 +77,7 @@ def run_members_exist(call: Call) -> bytes:
 
 def run_members_delete(call: Call) -> bytes:
     c = _map_of(call)
-    _remove_hidden(call, c, call.words)
+    remove_hidden(call, c, call.words)
     deleted = sum(fields.delete(c, member) for member in call.words)
     commit(call, c, EVENT_HDEL if c.type == TYPE_HASH else EVENT_SREM)
     call.changed(deleted)
@@ -85,7 +85,7 @@ def run_members_delete(call: Call) -> bytes:
 
 
 def run_members_all(call: Call) -> bytes:
-    c = _visible(call, _map_of(call))
+    c = visible(call, _map_of(call))
     return all_members(call, c, call.arg if c.type == TYPE_HASH and 0 < call.arg <= SHOWS_BOTH else SHOWS_MEMBERS)
 
 
@@ -187,7 +187,7 @@ def run_random_members(call: Call) -> bytes:
     if not call.asked:
         return b""
     count, shows = _random_options(call) if call.words else (1, SHOWS_MEMBERS)
-    c = _visible(call, _members_of(call))
+    c = visible(call, _members_of(call))
     if not call.words:
         return bulk(c.at(call.random() % c.count).member) if c.count else call.null
     each = SCORE_VISITS if shows == SHOWS_BOTH and call.flags == TYPE_ZSET else 1
@@ -211,8 +211,8 @@ def run_random_members(call: Call) -> bytes:
 
 
 def visits_random_members(call: Call) -> int:
-    # Any field with a deadline may be hidden when this runs, and `_visible` visits each hidden one.
-    may_hide = call.flags == TYPE_HASH and call.store._next_field
+    # Any field with a deadline may be hidden when this runs, and `visible` visits each hidden one.
+    may_hide = call.flags == TYPE_HASH and call.store.next_field
     return max(_picks(call), fields.timed(_members_of(call)) if may_hide else 0)
 
 

@@ -12,7 +12,7 @@ from ..store.store import Store
 from .call import Call, Handled
 from .options import Options
 from .request import Encoded, Refused, Request
-from .strings import _TIMES, cost_incrbyfloat
+from .strings import TIMES, cost_incrbyfloat
 
 _REAL_STEPS = 3  # it converts so many times as much as INCRBYFLOAT
 
@@ -48,8 +48,8 @@ def encode_increx(request: Request) -> Encoded:
             flags |= spec.INCREX_ENX
         elif flags & spec.FLAG_KEEP and not flags & spec.INCREX_ENX and options.take(b"PERSIST"):
             flags ^= spec.FLAG_KEEP
-        elif flags & spec.FLAG_KEEP and (name := next((name for name in _TIMES if options.take(name, 1)), None)):
-            flags, unit, time_at = flags ^ spec.FLAG_KEEP | _TIMES[name][0], _TIMES[name][1], options.skip()
+        elif flags & spec.FLAG_KEEP and (name := next((name for name in TIMES if options.take(name, 1)), None)):
+            flags, unit, time_at = flags ^ spec.FLAG_KEEP | TIMES[name][0], TIMES[name][1], options.skip()
         else:
             raise Refused(errors.ERR_SYNTAX)
     least, most = _bounds(low, high, is_real)

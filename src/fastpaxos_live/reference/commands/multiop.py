@@ -204,7 +204,7 @@ def run_test(call: Call) -> bytes:
 
 def _tested_version(call: Call, key: bytes) -> int:
     # A hash has changed once a field is hidden, but gets its next version only when that is removed.
-    return INTEGER_MAX if 0 < call.store._first_field(key) <= call.all.shared.time_ms else call.store.version(key)
+    return INTEGER_MAX if 0 < call.store.first_field(key) <= call.all.shared.time_ms else call.store.version(key)
 
 
 def _order(number: int, other: int) -> int:

@@ -24,7 +24,7 @@ class Changes:
 
     def __init__(self) -> None:
         self._lengths: dict[int, int] = {}  # by the hash of key and database: the length that was paid for
-        self._total = 0  # of these lengths, also of values that were replaced
+        self.total = 0  # of these lengths, also of values that were replaced
 
     def note(self, part: bytes, size: int, level: int = 1) -> int:
         """Note a change in place that leaves at most `size` bytes. Return how many of them it hashes, twice each."""
@@ -34,11 +34,11 @@ class Changes:
         hash = xxh64_intdigest(key, op_database(part, 0))
         known = min(self._lengths.get(hash, 0), size)
         most = spec.LARGE_CHANGED_BYTES_MAX if level >= LEVEL_LARGE_VALUES else spec.CHANGED_BYTES_MAX
-        if self._total + size - known > most:
+        if self.total + size - known > most:
             self.clear()
             known = 0
         self._lengths[hash] = size
-        self._total += size - known
+        self.total += size - known
         is_fields = op_code(part, 0) == spec.OP_BITFIELD
         touched = spec.CHANGE_STEP * (1 + len(value) // FIELD_BYTES) if is_fields else spec.CHANGE_BYTES + len(value)
         return min(size - known + touched, size)
@@ -46,7 +46,7 @@ class Changes:
     def forget(self, part: bytes) -> None:
         """Forget the values that another operation may replace."""
         opcode = op_code(part, 0)
-        if not self._total or opcode in spec.READS:
+        if not self.total or opcode in spec.READS:
             return
         if opcode in spec.EMPTIES or opcode in spec.TO_DATABASE or opcode in spec.CONTAINERS:
             self.clear()
@@ -57,4 +57,4 @@ class Changes:
     def clear(self) -> None:
         """Forget all values."""
         self._lengths.clear()
-        self._total = 0
+        self.total = 0

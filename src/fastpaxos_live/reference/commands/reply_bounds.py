@@ -16,14 +16,14 @@ from ...spec.types.lists import OP_LPOS
 from ...spec.types.sets import OP_SINTERCARD
 from ..store.databases import Databases
 from ..store.store import Store
-from .bounds import Grown, Growth, _handled, _place, _returns_values, handled_bytes, longest, made_bytes
+from .bounds import Grown, Growth, grown_place, handled_by, handled_bytes, longest, made_bytes, returns_values
 from .groups import functions
 from .rehash import Changes
 from .weights import members_handled
 
 REPLY_SHORT = 64  # bytes of a reply without values, or around the values of another one
 
-_BOUND: dict[int, Callable[[Store, Operation, int], int]] = functions("bound")
+BOUND: dict[int, Callable[[Store, Operation, int], int]] = functions("bound")
 
 
 # --- replies. Work that grows with the values counts as if it were a part of the reply.
@@ -36,7 +36,7 @@ def kept_bound(all: Databases, id: bytes, growths: Sequence[Growth]) -> int:
     """Return an upper bound for the reply that a session keeps; `growths` as for `longest`."""
     size = len(all.of(SESSIONS_AT).get(id) or b"")
     for growth in growths:
-        size = max(size, growth.places.get(_place(id), Grown()).made)
+        size = max(size, growth.places.get(grown_place(id), Grown()).made)
     return min(size, SESSION_REPLY_BYTES_MAX)
 
 
@@ -54,10 +54,10 @@ def reply_bound(all: Databases, operation: bytes, growths: Sequence[Growth] = ()
         handled = handled_bytes(all, op_parts(operation), growths)
         return REPLY_SHORT + op_size(operation, 0) + bound + min(handled, spec.HANDLED_BYTES_MAX)
     bound = REPLY_SHORT + LOOKUP_BYTES * len(op.items)
-    if op.opcode in _BOUND:
+    if op.opcode in BOUND:
         largest = max((growth.largest for growth in growths), default=0)
-        return bound + _BOUND[op.opcode](all.of(op_database(operation, 0)), op, largest)
-    return bound + sum(_handled(all, operation, op, growths))
+        return bound + BOUND[op.opcode](all.of(op_database(operation, 0)), op, largest)
+    return bound + sum(handled_by(all, operation, op, growths))
 
 
 def giving_bound(all: Databases, operation: bytes, growths: Sequence[Growth]) -> tuple[int, int]:
@@ -78,7 +78,7 @@ def _short_parts_bound(operation: bytes) -> int:
         return 0
     bound = REPLY_SHORT + op_size(operation, 0)
     for part in op_parts(operation):
-        if _returns_values(part) or op_code(part, 0) in spec.TAKES_LONG and op_code(part, 0) not in spec.IN_PLACE:
+        if returns_values(part) or op_code(part, 0) in spec.TAKES_LONG and op_code(part, 0) not in spec.IN_PLACE:
             return 0
         bound += REPLY_SHORT + LOOKUP_BYTES * op_count(part)
     return bound
@@ -89,7 +89,7 @@ def change_bound(all: Databases, operation: bytes, growths: Sequence[Growth], ch
 
     The first change of a value hashes no more than any other. But a replica that takes a snapshot may copy it, once.
     """
-    filled, read = _handled(all, operation, op_decode(operation, 0), growths, changes)
+    filled, read = handled_by(all, operation, op_decode(operation, 0), growths, changes)
     read = min(read // spec.COST_KEPT_SHARE, BATCH_REPLIES_MAX)
     return REPLY_SHORT + LOOKUP_BYTES + filled + read // 2  # so that the longest value leaves room for more changes
 

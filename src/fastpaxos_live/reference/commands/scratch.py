@@ -14,7 +14,7 @@ from ...spec import operations as spec
 from ...spec.collections import TYPE_STRING
 from ...spec.limits import CHECKED_BYTES, DATABASES_MAX, PARTIAL_BYTES, SCRIPTS_AT, SESSIONS_AT, STORES_MAX, USERS_AT
 from ...spec.types.sort import OP_SORT
-from ..store.databases import _POSITION_KEY, Databases
+from ..store.databases import POSITION_KEY, Databases
 from ..store.entry import Entry, type_of
 from ..store.store import Store
 from .apply import run
@@ -43,9 +43,9 @@ class Scratch:
         self.gained = [0] * STORES_MAX  # by real database: the keys that were added, less the removed ones
         self.peaks = [0] * STORES_MAX  # the highest values of these, which decide whether a table grows
         self._others = real.memory - shared.memory  # what `memory` adds to that of the copies
-        self._copied = 0  # bytes of values that are in both
+        self.copied = 0  # bytes of values that are in both
         self._partial: dict[tuple[int, bytes], int] = {}  # by database and key: the cost of completing a copy
-        self._changes = Changes()  # for the meter
+        self.changes = Changes()  # for the meter
 
     def memory(self) -> int:
         """Return about the memory that the real databases need after the writes so far."""
@@ -62,19 +62,19 @@ class Scratch:
         The log time of the real databases must be that of `begin`.
         """
         total = 0
-        for total in accumulate(self._copy_keys(operation)):
+        for total in accumulate(self.copy_keys(operation)):
             if total > room:
                 break
         return total
 
-    def _copy_keys(self, operation: bytes) -> Iterator[int]:
+    def copy_keys(self, operation: bytes) -> Iterator[int]:
         """Do that key by key, and yield the cost of each."""
         opcode, flags, arg, items = op = op_decode(operation, 0)
         if opcode == spec.OP_SESSION:
             yield self._copy(SESSIONS_AT, items[0][0])
             return
         if opcode == spec.OP_FOLLOW:
-            yield self._copy(USERS_AT, _POSITION_KEY)
+            yield self._copy(USERS_AT, POSITION_KEY)
         replaces = opcode in spec.REPLACES and not flags & (spec.FLAG_NX | spec.FLAG_GET)
         is_piecewise = opcode in spec.PIECEWISE or not may_shorten(op)
         while self._partial and (opcode in spec.ON_OTHER_KEYS or opcode in spec.EMPTIES):
@@ -83,7 +83,7 @@ class Scratch:
             cost = self._copy(op_database(operation, 0), key, replaces, is_piecewise)
             yield cost + (self._copy(arg, key) if opcode in spec.TO_DATABASE else 0)
 
-    def _is_untouched(self, read: bytes) -> bool:
+    def is_untouched(self, read: bytes) -> bool:
         """Return whether a read without parts finds the same in the real databases."""
         opcode, _, _, items = op_decode(read, 0)
         database = op_database(read, 0)
@@ -106,7 +106,7 @@ class Scratch:
             self._replace(database, self.copies.shared.memory - memory + len(entry.value))
             return spec.COST_WRITTEN_KEY + (spec.COST_FREED_KIB * len(entry.value) >> 10)
         self.copies.of(database).put_copy(key, entry, entry.version)
-        self._copied += len(entry.value)
+        self.copied += len(entry.value)
         self._replace(database, self.copies.shared.memory - memory)
         cost = spec.COST_KEPT_KIB * len(entry.value) >> 10
         if is_piecewise and len(entry.value) > PARTIAL_BYTES and type_of(entry) == TYPE_STRING:

@@ -73,7 +73,7 @@ def _end_idlest(store: Store) -> None:
     # Ends the session that would expire next. That is as safe as its expiry: no id is issued again, and no request of
     # an unknown session is executed.
     if store.expiring:  # the deadlines are frozen after a memory fault
-        store.delete(store._expiry._at(len(store._expiry) - store.expiring).key)
+        store.delete(store.expiry.at(len(store.expiry) - store.expiring).key)
 
 
 def run_session_open(call: Call) -> bytes:

@@ -67,7 +67,7 @@ def run_cluster(call: Call) -> bytes:
         phase = step.next_phase if _take(call, value, step.level) else spec.PHASE_SWEEPING
         horizon_ms = _next_horizon(call.all, phase)
         record = Record(record.steps, horizon_ms, max(record.epoch, step.epoch), phase, step.is_suspended)
-    call.all._store_record(record._replace(steps=record.steps + 1))
+    call.all.store_record(record._replace(steps=record.steps + 1))
     return OK
 
 
@@ -135,12 +135,12 @@ def _replace_map(all: Databases, new: bytes) -> None:
 
 
 def _sweep(store: Store, items: bytes) -> None:
-    cluster, at = store._shared.cluster, 0
+    cluster, at = store.shared.cluster, 0
     while cluster.record.phase == spec.PHASE_SWEEPING and at + ITEM_BYTES <= len(items):
         size = int.from_bytes(items[at : at + 4], "little")
         at += ITEM_BYTES + size
         if at <= len(items) and cluster.is_foreign(key := items[at - size : at]):
-            store._discard(key)
+            store.discard(key)
 
 
 def _is_awaited(cluster: Cluster, slot: int) -> bool:
@@ -153,7 +153,7 @@ def _load_keys(call: Call, chunk: bytes) -> bool:
         for entry in entries_of(chunk, call.arg):
             if entry.deadline > DEADLINE_MAX or entry.is_piece and (entry.deadline or entry.version):
                 return False
-            if not _is_awaited(call.all.shared.cluster, key_slot(entry.key)) or not call.store._take_moved(entry):
+            if not _is_awaited(call.all.shared.cluster, key_slot(entry.key)) or not call.store.take_moved(entry):
                 return False
             call.changed()
     except ValueError:

@@ -20,7 +20,7 @@ from .streams_records import (
     ID_MAX,
     SEQUENCES,
     Head,
-    _all_pendings,
+    all_pendings,
     entries,
     groups,
     head_of,
@@ -142,7 +142,7 @@ def _plan_looks(call: Call, c: Collection, trim: _Trim, adds: bool) -> int:
     trim.looks = _surplus(call, c, trim, adds)
     if trim.looks and trim.refs == spec.REFS_ACKED and each <= CHANGED_MAX:  # it passes over pending entries
         delivered = entries(c, 0, min((group.last for group in all_groups(c)), default=ID_MAX))
-        trim.looks = min(trim.looks + len(_all_pendings(c)), len(delivered) + adds)
+        trim.looks = min(trim.looks + len(all_pendings(c)), len(delivered) + adds)
     trim.looks = min(trim.looks, CHANGED_MAX // each)
     return min(max(trim.looks, 1) * each, CHANGED_MAX)
 

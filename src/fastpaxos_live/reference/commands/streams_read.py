@@ -91,7 +91,7 @@ def encode_xread(request: Request) -> Encoded:
     return request.keyed(opcode, flags, timeout, options.at, options.left // 2)
 
 
-def _options(call: Call) -> _Options:
+def read_options(call: Call) -> _Options:
     # The encoder has checked them.
     found, options = _Options(), Options(call.words, 0)
     while options.left > 1 + len(call.keys):  # STREAMS and the IDs
@@ -110,7 +110,7 @@ def _options(call: Call) -> _Options:
 
 def xread_group(call: Call) -> bytes:
     """Return the name of the group of an XREADGROUP."""
-    return _options(call).group
+    return read_options(call).group
 
 
 def stream_unread(c: Collection, name: bytes) -> int:
@@ -233,7 +233,7 @@ def _looks(call: Call, at: int, options: _Options) -> int:
 
 
 def visits_xread(call: Call) -> int:
-    options, keys = _options(call), len(call.keys)
+    options, keys = read_options(call), len(call.keys)
     if len(call.words) <= keys:
         return 0
     visits = keys + 2 * sum(_looks(call, at, options) for at in range(keys) if options.idle_ms >= 0)  # and claims
@@ -296,7 +296,7 @@ def _nothing(call: Call) -> bytes:
 def run_xread(call: Call) -> bytes:
     if len(call.words) <= len(call.keys):
         return ERR_SYNTAX
-    options, is_group = _options(call), call.opcode != spec.OP_XREAD
+    options, is_group = read_options(call), call.opcode != spec.OP_XREAD
     if is_group:
         call.afford(0, 0, len(call.keys) * (len(options.group) + len(options.consumer)))
     part, taken, size, looks = _Part(), 0, 0, 0

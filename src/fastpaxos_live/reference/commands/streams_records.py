@@ -282,7 +282,7 @@ def pendings(c: Collection, group: int, consumer: int = 0, low: int = 0, high: i
     return _between(c, _pending_key(group, consumer, low), _pending_key(group, consumer, high) + b"\0")
 
 
-def _all_pendings(c: Collection) -> range:
+def all_pendings(c: Collection) -> range:
     """Return the ranks of the pending entries of all groups."""
     return _between(c, _key(STREAM_PENDING), _key(STREAM_PENDING + 1))
 

@@ -62,7 +62,7 @@ from .conditions import CONDITIONS, assign, set_if
 from .options import Options
 from .request import Encoded, Refused, Request, on_keys, operation, option_of, pack_range
 
-_TIMES = {
+TIMES = {
     b"EX": (FLAG_RELATIVE, 1000),
     b"PX": (FLAG_RELATIVE, 1),
     b"EXAT": (FLAG_ABSOLUTE, 1000),
@@ -146,7 +146,7 @@ def _options(request: Request, at: int) -> tuple[int, int, int]:
     while at < len(args):
         option = option_of(args[at])
         at += 1
-        if option in _TIMES and said in (b"", option) and at < len(args):
+        if option in TIMES and said in (b"", option) and at < len(args):
             said, time_at = option, at
             at += 1
         elif option == (b"KEEPTTL" if sets else b"PERSIST") and said in (b"", option):
@@ -165,9 +165,9 @@ def _options(request: Request, at: int) -> tuple[int, int, int]:
             at += 1
         else:
             raise Refused(ERR_SYNTAX)
-    if said not in _TIMES:
+    if said not in TIMES:
         return flags, 0, condition_at
-    flag, unit = _TIMES[said]
+    flag, unit = TIMES[said]
     return flags | flag, request.time_ms(time_at, unit, flag, 1), condition_at
 
 

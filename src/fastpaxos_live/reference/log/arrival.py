@@ -85,7 +85,7 @@ class Arrival:
                 if frame.sender != id or not self._is_valid(frame):
                     return False
                 if not channel and frame.type in (F.ACCEPT, F.HEARTBEAT):  # now: a deferred frame may outlast its link
-                    self.peers[id]._reign = max(self.peers[id]._reign, frame.number)
+                    self.peers[id].reign = max(self.peers[id].reign, frame.number)
                 if not self._is_stale(frame):
                     whole = bytes(link.input[at : at + n])
                     if not self.pending.defers(frame, whole):

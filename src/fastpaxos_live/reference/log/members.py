@@ -12,10 +12,10 @@ from typing import Any
 from ...codec.frames import (
     Frame,
     Member,
-    _members_founding,
     frame_encode,
     members_decode,
     members_encode,
+    members_founding,
     members_managed,
 )
 from ...spec.formats import (
@@ -216,7 +216,7 @@ class Members:
         """Apply the members entry that holds at this instance. `Events.reconfigure` must follow."""
         self.levels.apply(value)
         members = members_decode(value)
-        self.instance, self.managed, self._founding = instance, members_managed(value), _members_founding(value)
+        self.instance, self.managed, self._founding = instance, members_managed(value), members_founding(value)
         self.count = count = len(members) if self.managed else self.settings.replicas
         self.widen(count)
         added = [member._replace(out=VOTER) for member in self.records[len(members) + 1 : count + 1]]

@@ -141,7 +141,7 @@ class PaxosLog:
         self._announced_at = 0  # when a long step was last announced, which happens each heartbeat; 0: it has ended
         self._gone = 0, 0  # the number and the lease of a Gone for the next tick; 0: there is none
 
-    def _settings(self) -> LogSettings:
+    def given_settings(self) -> LogSettings:
         return self.settings
 
     # --- time
@@ -218,14 +218,14 @@ class PaxosLog:
         until = max(a.until, M.election_awaited(self.machines))
         return a.master if a.master != me and self.time.now < until and self.peers[a.master].links[1].up else 0
 
-    def _reign_of(self, peer: int) -> int:
+    def reign_of(self, peer: int) -> int:
         """Return the highest number at which a peer has reigned, as its present connection shows; 0: at none."""
-        return self.peers[peer]._reign
+        return self.peers[peer].reign
 
-    def _note_death(self, peer: int, wait_us: int) -> None:
+    def note_death(self, peer: int, wait_us: int) -> None:
         # Only the next tick has a clock that was read after the death, and so after the last sub-lease began.
-        if self.peers[peer]._reign > self._gone[0]:
-            self._gone = self.peers[peer]._reign, wait_us
+        if self.peers[peer].reign > self._gone[0]:
+            self._gone = self.peers[peer].reign, wait_us
 
     def announce(self, wait_us: int) -> None:
         """Tell all replicas that the cell may be silent for that long, because of a long step; 0: it has ended."""
@@ -321,7 +321,7 @@ class PaxosLog:
         """Note how far the clock of this new master is at most ahead of the time since boot."""
         self.sub_leases.clock_ahead_ms = ahead_ms
 
-    def _sub_lease_wait(self) -> int:
+    def sub_lease_wait(self) -> int:
         return self.machines.sub_lease_wait if self.settings.sub_leases else 0
 
     def holds_sub_lease(self) -> bool:
@@ -537,7 +537,7 @@ class PaxosLog:
         """Open a channel."""
         self.peers[peer].links[channel].up = True
         if not channel:
-            self.peers[peer]._reign = 0  # it may be another process
+            self.peers[peer].reign = 0  # it may be another process
 
     def close(self, id: int, channel: int) -> None:
         """Close a channel; frames in transit are lost."""

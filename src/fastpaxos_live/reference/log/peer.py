@@ -110,7 +110,7 @@ class Peer:
     links: tuple[Link, Link]  # by channel
     text: bytes = b""  # its name and addresses in this replica's configuration; empty: unknown
     disk_id: int = 0  # from its handshake; 0: unknown
-    _reign: int = field(default=0, kw_only=True)  # the highest of its ACCEPTs and HEARTBEATs since channel 0 opened
+    reign: int = field(default=0, kw_only=True)  # the highest of its ACCEPTs and HEARTBEATs since channel 0 opened
     level_max: int = 0  # the highest level of its program, from its last handshake; 0: unknown
     responded: bool = False  # since the handshake, it has replied or asked to rejoin
     responded_as_voter: bool = False  # its last response was that of a voter

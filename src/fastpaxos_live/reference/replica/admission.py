@@ -94,11 +94,11 @@ from ..store.databases import Databases
 from . import connection as machine
 from .batch import Batches
 from .client import (
-    _NEEDS_COPIES,
-    _NEEDS_LONG_STEP,
-    _NEEDS_SCRIPT,
-    _NEEDS_TRIES,
-    _WAITS_TURN,
+    NEEDS_COPIES,
+    NEEDS_LONG_STEP,
+    NEEDS_SCRIPT,
+    NEEDS_TRIES,
+    WAITS_TURN,
     WRITE_HOOK,
     Batch,
     Client,
@@ -166,20 +166,20 @@ class Admission:
         self.memory_used: Callable[[], int] = int  # `ReplicaState` sets it
         self.refused_memory = 0  # requests
         self.masterless = 0  # since when no master is known; 0: one is known
-        self._is_stranded = False  # stranded.py
+        self.is_stranded = False  # stranded.py
         self.outage = b""  # the driver's error in place of ERR_NO_MASTER
         self.admitted_at = 0  # when a request last got into the open batch
         self.with_scripts: Callable[[Client], bool | None]  # `Scripts` sets it
-        self._delays_scripts: Callable[[Client], bool]  # likewise
-        self._may_evict: Callable[[], bool] = lambda: False  # `Eviction` sets it
+        self.delays_scripts: Callable[[Client], bool]  # likewise
+        self.may_evict: Callable[[], bool] = lambda: False  # `Eviction` sets it
         self._meets_ceiling: Callable[[Client], bool] = lambda client: False  # likewise
-        self._passes_ceiling: Callable[[Client, list[int], list[int]], bool] = lambda *_: False  # likewise
-        self._lacks_slots: Callable[[Client], bool] = lambda client: False  # likewise
-        self._wait_at_ceiling: Callable[[Client], bool]  # likewise
+        self.passes_ceiling: Callable[[Client, list[int], list[int]], bool] = lambda *_: False  # likewise
+        self.lacks_slots: Callable[[Client], bool] = lambda client: False  # likewise
+        self.wait_at_ceiling: Callable[[Client], bool]  # likewise
         self.answer_futile: Callable[[Client], bool] = lambda client: False  # `Futile` sets it
-        self._clustering = batches._clustering
+        self.clustering = batches.clustering
         self._large_at = 0  # when a large request last had its turn
-        self._room = RoomQueue(scheduler, batches)
+        self.room = RoomQueue(scheduler, batches)
 
     # --- 1. after parsing
     def admit_request(self, client: Client, oversized: bool = False) -> bool:
@@ -211,20 +211,20 @@ class Admission:
         sizes = [self.batches.flight_memory + self.batches.open.growth.memory]
         for other in self.replies.clients.local.values():
             if other is not client:
-                sizes += len(other.data) * (other.kind != NOTHING), len(other.stream.outbox), other.stream._kept_bytes
+                sizes += len(other.data) * (other.kind != NOTHING), len(other.stream.outbox), other.stream.kept_bytes
         if max(sizes) <= USUAL_REQUEST_BYTES_MAX:
             client.waiting_since, self._large_at = 0, now
             return True
         client.waiting_since = client.waiting_since or now
         machine.connection_stuck(client)
-        return self.scheduler.park(client, _WAITS_TURN)
+        return self.scheduler.park(client, WAITS_TURN)
 
     # --- 2. after MULTI
     def admit_queued(self, client: Client) -> bool:
         """Return False if the request is rejected: it needs memory. A follower learns that only at EXEC."""
         if not self.is_memory_full() or not self.log.serving():
             return True
-        if client.kind != WRITE or not op_has(client.data, NEEDS_MEMORY) or self._clustering.is_foreign(client.data):
+        if client.kind != WRITE or not op_has(client.data, NEEDS_MEMORY) or self.clustering.is_foreign(client.data):
             return True
         self.refused_memory += 1
         client.reject(ERR_MEMORY)
@@ -262,7 +262,7 @@ class Admission:
     def _wait_for_master(self, client: Client) -> bool:
         if self.masterless and self.clock.now - self.masterless > self.config["wait_master_us"]:
             return self.refuse(client, self.outage or ERR_NO_MASTER)
-        return self.scheduler.park(client, _WAITS_TURN)
+        return self.scheduler.park(client, WAITS_TURN)
 
     def _remote_master(self, client: Client) -> int:
         return 0 if client.peer or self.log.serving() or self.log.opening() else self.log.master()
@@ -292,7 +292,7 @@ class Admission:
     def _judge_write(self, client: Client, bounds: _WriteBounds) -> _Write:
         """Return the first reason to keep a write out of the open batch. If there is none, `bounds` has its bounds."""
         batch, operation = self.batches.open, client.data
-        if is_replica(self.dbs) and not client.needs & _NEEDS_SCRIPT and op_has(operation, CHANGES_KEYS):
+        if is_replica(self.dbs) and not client.needs & NEEDS_SCRIPT and op_has(operation, CHANGES_KEYS):
             return _Write.AT_REPLICA  # the cell follows a Redis, whose keys it would no longer equal
         if self.lacks_disk(client):
             return _Write.LACKS_DISK  # the rest of the disk is kept for deletions and snapshots
@@ -302,12 +302,12 @@ class Admission:
             return _Write.TOO_HUGE  # its copies in buffers and the log would exceed the container's memory
         if self._meets_ceiling(client):
             return _Write.AT_CEILING  # keys must be evicted first, or a cache's table would grow
-        if client.needs & (_NEEDS_SCRIPT | _NEEDS_COPIES):
+        if client.needs & (NEEDS_SCRIPT | NEEDS_COPIES):
             return _Write.ON_COPIES  # the log gets what it writes, and not the request itself
-        if self._delays_scripts(client):
+        if self.delays_scripts(client):
             return _Write.BEHIND_SCRIPTS  # scripts wait until all is applied, and steady writes would starve them
         is_full = batch.is_full(self.config) or self.log.is_late() or self.may_exceed_memory()
-        is_full = is_full or self._room.is_ahead(self.is_over_memory())
+        is_full = is_full or self.room.is_ahead(self.is_over_memory())
         if client.reply_bound and (is_full or batch.lacks_space(client.reply_bound, client.waiting_since)):
             return _Write.LACKS_ROOM  # still, by the bound of its last try: to compute that again may take long
         if self._is_too_costly(operation):  # it may hold up the cell, unless the client's own writes shorten values
@@ -342,25 +342,25 @@ class Admission:
             case _Write.AT_REPLICA:
                 return self.refuse(client, ERR_REPLICA)
             case _Write.LACKS_DISK:
-                return self.refuse(client, self._clustering.refusal(client.data) or self.batches.disk_error())
+                return self.refuse(client, self.clustering.refusal(client.data) or self.batches.disk_error())
             case _Write.LACKS_MEMORY:
                 return self._refuse_memory(client)
             case _Write.TOO_HUGE:
                 return self._refuse_huge(client)
             case _Write.AT_CEILING:
-                return self._wait_at_ceiling(client)
+                return self.wait_at_ceiling(client)
             case _Write.LACKS_ROOM:
-                return self._wait_for_room(client)
+                return self.wait_for_room(client)
             case _Write.ON_COPIES:
-                if error := self._clustering.refusal(client.data):
+                if error := self.clustering.refusal(client.data):
                     return self.refuse(client, error)
-                if self._clustering.refuse_in_session(client):
+                if self.clustering.refuse_in_session(client):
                     return self.admit_write(client)
                 return bool(self.with_scripts(client))
             case _Write.BEHIND_SCRIPTS:
                 return bool(self.with_scripts(client))
             case _Write.COSTLY:
-                return self._take_costly(client)
+                return self.take_costly(client)
             case _Write.MAY_FLOOD:
                 return self._take_overestimated(client)
         assert verdict is _Write.BEHIND_OWN, "each verdict has its consequence"
@@ -377,7 +377,7 @@ class Admission:
         batch.requests += 1
         client.takes_long |= bounds.work_bytes >= WORK_HEAVY
         batch.growth.note(self.dbs, operation, self.batches.growths())
-        if client.peer and client.stream._number:
+        if client.peer and client.stream.number:
             mark_write(batch, client, len(batch.body) - size)
         batch.hook(WRITE_HOOK, client, client.command, operation[size:])
 
@@ -395,20 +395,20 @@ class Admission:
         # if that is due to a few long members, the copies show the real size.
         if client.needs or not has_long_outlier(self.dbs, client.data) or self.lacks_disk(client):
             return False
-        return self._take_costly(client)
+        return self.take_costly(client)
 
-    def _take_costly(self, client: Client) -> bool:
+    def take_costly(self, client: Client) -> bool:
         """Let a read or write whose bounds are too high run on the copies."""
         if not self._may_use_copies(client):
             return self.refuse(client, ERR_COST)
-        client.needs |= _NEEDS_COPIES
+        client.needs |= NEEDS_COPIES
         return self.admit_write(client)
 
     def _may_use_copies(self, client: Client) -> bool:
         # The try of a blocking request is one command, whose own limits keep it short.
-        return not (client.needs & _NEEDS_TRIES or op_has(client.data, ON_HISTORY))
+        return not (client.needs & NEEDS_TRIES or op_has(client.data, ON_HISTORY))
 
-    def _suits_copies(self, client: Client) -> bool:
+    def suits_copies(self, client: Client) -> bool:
         # Whether a write may run there only to have its keys counted. They refuse one that overshoots, though one that
         # needs no more memory than it has bytes is otherwise taken.
         if not self._may_use_copies(client):
@@ -429,17 +429,17 @@ class Admission:
 
     def is_memory_full(self) -> bool:
         # Expired keys that are not removed yet will free memory soon, and so will eviction.
-        is_full = self.is_over_memory() and not self.dbs._frees_soon()
-        return is_full and not self._may_evict()
+        is_full = self.is_over_memory() and not self.dbs.frees_soon()
+        return is_full and not self.may_evict()
 
     def _lacks_memory(self, operation: bytes) -> bool:
         # A retry in a session needs none: it gets its first reply. Nor does a write that is sent to another cell.
         needed = self.is_over_memory() and op_has(operation, NEEDS_MEMORY)
-        return needed and not is_settled(self.dbs, operation) and not self._clustering.is_foreign(operation)
+        return needed and not is_settled(self.dbs, operation) and not self.clustering.is_foreign(operation)
 
     def _refuse_memory(self, client: Client) -> bool:
         if not self.is_memory_full():
-            return self._wait_for_memory(client)
+            return self.wait_for_memory(client)
         done = self.refuse(client, ERR_EXEC_MEMORY if is_exec(client) else ERR_MEMORY)
         self.refused_memory += done
         return done
@@ -449,11 +449,11 @@ class Admission:
         return size >= HUGE_BYTES and self.memory_used() + copies * size > self.used_max
 
     def _is_too_huge(self, client: Client) -> bool:
-        operation, has_script = client.data, bool(client.needs & _NEEDS_SCRIPT)
+        operation, has_script = client.data, bool(client.needs & NEEDS_SCRIPT)
         if not self.lacks_room(op_size(operation, 0), HUGE_ARGUMENT_COPIES if has_script else HUGE_COPIES):
             return False
         may_grow = has_script or op_has(operation, NEEDS_MEMORY)
-        return may_grow and not is_settled(self.dbs, operation) and not self._clustering.is_foreign(operation)
+        return may_grow and not is_settled(self.dbs, operation) and not self.clustering.is_foreign(operation)
 
     def _refuse_huge(self, client: Client) -> bool:
         done = self.refuse(client, ERR_HUGE)
@@ -468,10 +468,10 @@ class Admission:
 
     def overshoots(self, before: int, after: int) -> bool:
         """Return whether a request that changes the memory of the store like this takes it too far beyond the limit."""
-        return after > self._memory_allowed(before)
+        return after > self.memory_allowed(before)
 
-    def _memory_allowed(self, before: int) -> int:
-        share = EVICT_ROOM_SHARE if self._may_evict() else GROWN_SHARE
+    def memory_allowed(self, before: int) -> int:
+        share = EVICT_ROOM_SHARE if self.may_evict() else GROWN_SHARE
         return max(before, self.memory_max) + self.memory_max // share + GROWN_LEEWAY
 
     def may_overshoot(self, operation: bytes) -> bool:
@@ -550,33 +550,33 @@ class Admission:
     def wait(self, client: Client) -> bool:
         """Retry the request in the next turn, or refuse it after write_timeout, whatever a disk or a majority does."""
         if self.is_overdue(client):
-            return self._refuse_overdue(client)
-        return self.scheduler.park(client, _WAITS_TURN)
+            return self.refuse_overdue(client)
+        return self.scheduler.park(client, WAITS_TURN)
 
-    def _wait_for_room(self, client: Client) -> bool:
+    def wait_for_room(self, client: Client) -> bool:
         if self.is_overdue(client):
-            return self._refuse_overdue(client)
+            return self.refuse_overdue(client)
         if client.batch is not self.batches.open:  # else it has had its share
-            self._room.join(client)
-        return self.scheduler.park(client, _WAITS_TURN)
+            self.room.join(client)
+        return self.scheduler.park(client, WAITS_TURN)
 
-    def _wait_for_memory(self, client: Client) -> bool:
-        self._force_entry()  # each log entry removes some expired keys, or evicts some
-        self._room.awaits_memory = True
-        return self._wait_for_room(client)
+    def wait_for_memory(self, client: Client) -> bool:
+        self.force_entry()  # each log entry removes some expired keys, or evicts some
+        self.room.awaits_memory = True
+        return self.wait_for_room(client)
 
-    def _force_entry(self) -> None:
-        self.batches.open.force |= not self.batches._holds_time()
+    def force_entry(self) -> None:
+        self.batches.open.force |= not self.batches.holds_time()
 
-    def _refuse_overdue(self, client: Client) -> bool:
+    def refuse_overdue(self, client: Client) -> bool:
         return self.refuse(client, self._overdue_error(client))
 
     def _overdue_error(self, client: Client) -> bytes:
-        if client.needs & _NEEDS_LONG_STEP:
+        if client.needs & NEEDS_LONG_STEP:
             return ERR_NO_LONG_STEP
-        if self.batches._is_stalled or not self.log.serving():  # moves and eviction need the log, too
+        if self.batches.is_stalled or not self.log.serving():  # moves and eviction need the log, too
             return ERR_NOT_DONE[TIMED_OUT]
-        if self._clustering.is_alert():
+        if self.clustering.is_alert():
             return ERR_STILL_MOVING
         return ERR_NOT_FREED if self.is_over_memory() and not self.is_memory_full() else ERR_NO_TURN
 
@@ -600,7 +600,7 @@ class Admission:
 
     def wait_for_expiry(self, client: Client) -> bool:
         """Retry the request after a log entry has advanced the log time."""
-        self._force_entry()
+        self.force_entry()
         return self.wait(client)
 
 

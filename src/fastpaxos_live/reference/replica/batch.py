@@ -36,7 +36,7 @@ class Batches:
         self.timed_out = Growth()  # of batches that no client waits for any more, but that can still be chosen
         self.timed_out_until = 0  # the last instance of these
         self._awaited = 0  # the last instance that was proposed at the last look for timeouts
-        self._is_stalled = False  # an entry was in flight from the look before until that one
+        self.is_stalled = False  # an entry was in flight from the look before until that one
         self.seal_at = 0  # the open batch waits for the window until then; 0: it does not
         self._spares_until = 0  # a script has waited for entries in flight, so until then the window keeps them few
         self.expire_at = 0  # until then no batch is sealed only to expire keys
@@ -45,13 +45,13 @@ class Batches:
         self._lag_at = 0  # the instance of the entry that has it instead
         self.operations = 0  # applied
         self.is_disk_lost = False  # the log lacks files, and not space
-        self._evict: Callable[[Batch], None] = lambda batch: None  # `Eviction` sets it
+        self.evict: Callable[[Batch], None] = lambda batch: None  # `Eviction` sets it
         self._clustering = Clustering(config, log, dbs)
 
     # --- writes under way
     def is_disk_full(self, more: int = 0, left: int = LEFT_BY_WRITES) -> bool:
         """Return whether the disks lack space for the open batch with `more` bytes."""
-        return self.log.full(len(self.open.body) + self.open._marks_bytes + more, left)
+        return self.log.full(len(self.open.body) + self.open.marks_bytes + more, left)
 
     def disk_error(self) -> bytes:
         """Return the reply to a request that the log can't take."""
@@ -86,10 +86,10 @@ class Batches:
         if (batch.count or batch.force) and self.is_disk_full(left=0):  # it has filled up since then
             self.fail_open(DISK_FULL)
             return False
-        self._evict(batch)
+        self.evict(batch)
         if steps:
             self._clustering.add_steps(batch)
-        clock.sealed_ms = clock._stamp_ms()
+        clock.sealed_ms = clock.stamp_ms()
         value = value_encode(
             self.config["cell_id"], clock.sealed_ms, self.dbs.shared.epoch, batch.count, OPERATIONS,
             bytes(batch.body) + marks_of(batch), self.log.level())
@@ -97,7 +97,7 @@ class Batches:
         batch.sealed_us = clock.now
         batch.body.clear()
         self.open = Batch()
-        if batch.hooks or batch._evicted_bytes or batch._steps:
+        if batch.hooks or batch.evicted_bytes or batch.steps:
             self.in_flight[log.proposed() + 1] = batch
             self.flight_memory += batch.growth.memory
         log.propose(value)
@@ -113,7 +113,7 @@ class Batches:
         if not self._owes_lag or log.level() < LEVEL_LAG or not log.may_propose() or log.is_paused():
             return
         if log.applied() == log.proposed() and not self.is_disk_full(left=0):
-            self._owes_lag, self._lag_at, clock.sealed_ms = False, log.proposed() + 1, clock._stamp_ms()
+            self._owes_lag, self._lag_at, clock.sealed_ms = False, log.proposed() + 1, clock.stamp_ms()
             operation, epoch = op_encode(OP_CLOCK, CLOCK_LAG, clock.lag_ms, []), self.dbs.shared.epoch
             log.propose(
                 value_encode(self.config["cell_id"], clock.sealed_ms, epoch, 1, OPERATIONS, operation, log.level()))
@@ -122,11 +122,11 @@ class Batches:
         """Let an idle master advance the log time, so that expired keys disappear on every replica."""
         if self.clock.now < self.expire_at or not self.log.serving() or self.log.full():
             return
-        if 0 < self.dbs.next_deadline <= self.clock.master_ms() and not self._holds_time():
+        if 0 < self.dbs.next_deadline <= self.clock.master_ms() and not self.holds_time():
             self.expire_at = self.clock.now + self.config["beat_us"]
             self.open.force = True
 
-    def _holds_time(self) -> bool:
+    def holds_time(self) -> bool:
         return self._clustering.holds_time(self.clock.master_ms())
 
     def gap_value(self, before: bytes) -> bytes:
@@ -140,7 +140,7 @@ class Batches:
         self._owes_lag, self._lag_at = self.clock.lag_ms > 0 and self.log.level() < LEVEL_LAG, 0
         if self.clock.lag_ms and not self._owes_lag:
             payload += self.clock.lag_ms.to_bytes(8, "little")
-        return value_encode(self.config["cell_id"], self.clock._stamp_ms(), 0, 0, EPOCH, payload)
+        return value_encode(self.config["cell_id"], self.clock.stamp_ms(), 0, 0, EPOCH, payload)
 
     # --- applying
     def apply(self, instance: int, value: bytes) -> None:
@@ -148,7 +148,7 @@ class Batches:
         header, clock, dbs = value_header(value), self.clock, self.dbs
         if header.kind == EPOCH:
             dbs.shared.least_ms = clock.time_ms + SHOWN_AHEAD_MS
-        if not dbs.shared._is_time_held:
+        if not dbs.shared.is_time_held:
             clock.time_ms = max(clock.time_ms, header.time_ms)
         dbs.shared.feed.begin_entry(instance)
         self.counts.expired += dbs.expire(clock.time_ms)
@@ -168,7 +168,7 @@ class Batches:
                 dbs.publish = publish
         elif dbs.level >= LEVEL_PRIMARY_ORDER:  # it may have displaced a batch, on which later ones rely
             dbs.shared.epoch += 1
-        dbs._expire_fields()
+        dbs.expire_fields()
         if batch is not None:
             self._fail(batch)
         self._account()
@@ -203,7 +203,7 @@ class Batches:
                 replies.read(client, command, data, self.clock.time_ms, hold=kind == LATE_READ_HOOK)
             client.pending -= 1
             replies.wake(client)
-        for _ in range((batch._evicted_bytes > 0) + batch._steps):
+        for _ in range((batch.evicted_bytes > 0) + batch.steps):
             run(self.dbs, value, at, self.clock.time_ms, 2, None)
             at += op_size(value, at)
 
@@ -217,7 +217,7 @@ class Batches:
             run(self.dbs, value, at, self.clock.time_ms, 2, None)
             at += op_size(value, at)
         if is_tracked:
-            self.replies.pushes._note_writes(client)
+            self.replies.pushes.note_writes(client)
         self.replies.write_result(client, command, reply)
         return end
 
@@ -263,7 +263,7 @@ class Batches:
 
     def time_out(self, limit: int) -> None:
         """Answer the clients of batches older than `limit` us. Those in flight can still be chosen."""
-        self._is_stalled, self._awaited = self.log.applied() < self._awaited, self.log.proposed()
+        self.is_stalled, self._awaited = self.log.applied() < self._awaited, self.log.proposed()
         for instance in sorted(self.in_flight):
             if self.clock.now - self.in_flight[instance].sealed_us > limit:
                 batch = self.in_flight.pop(instance)

@@ -29,7 +29,7 @@ from ..commands.request import NOTHING, READ, WRITE
 from . import connection as machine
 from .access import Access
 from .admission import Admission
-from .client import _NEEDS_TRIES, _WAITS_KEY, _WAITS_REPLIES, _WAITS_TURN, ANSWERED, DUE, PARKED, TRYING, Client, Waiter
+from .client import ANSWERED, DUE, NEEDS_TRIES, PARKED, TRYING, WAITS_KEY, WAITS_REPLIES, WAITS_TURN, Client, Waiter
 from .client_pause import Postponing
 from .hints import Hints
 from .replies import CLOSED
@@ -65,8 +65,8 @@ class Blocking:
         self.replies.take_reply = self.take_reply
         self.replies.clients.drop_waiter = self.drop
         self._hints = Hints(waiters, admission.config["beat_us"])
-        self.replies.clients._settle_hint = self._hints.settle
-        self._is_stopping = False
+        self.replies.clients.settle_hint = self._hints.settle
+        self.is_stopping = False
 
     # --- the request
     def execute(self, client: Client) -> bool:
@@ -98,21 +98,21 @@ class Blocking:
 
     def _execute_forwarded(self, client: Client) -> bool:
         is_new = self._hints.arrive(client, _pop_of(client.data))
-        if is_new and client._hint is not None and self._queue_behind_rivals(client._hint):
+        if is_new and client.hint is not None and self._queue_behind_rivals(client.hint):
             return False
-        if client._hint is not None and self._hints.yields(client._hint):
-            return self.scheduler.park(client, _WAITS_TURN)
+        if client.hint is not None and self._hints.yields(client.hint):
+            return self.scheduler.park(client, WAITS_TURN)
         if not self._send(client):
             return False
-        if client._hint is not None:
-            client._hint.state = TRYING
-        client.needs &= ~_NEEDS_TRIES
+        if client.hint is not None:
+            client.hint.state = TRYING
+        client.needs &= ~NEEDS_TRIES
         if client.attempt != TRY_FIRST:
             client.kind = NOTHING  # the tap has seen the first one
         return True
 
     def _step(self, client: Client, waiter: Waiter) -> bool:
-        if waiter._held:
+        if waiter.held:
             return self._release(client, waiter)
         if waiter.state in (TRYING, ANSWERED):
             return True  # nothing is outstanding, so the try has had a reply, or an error in its place
@@ -127,7 +127,7 @@ class Blocking:
             return False
         if client.is_unchecked:
             self.access.check_again(client)
-            if not client.needs & _NEEDS_TRIES:
+            if not client.needs & NEEDS_TRIES:
                 return self.admission.refuse(client, client.data)
         if waiter.ending == UNBLOCK_ERROR or waiter.ending and op_code(client.data, 0) != OP_SESSION:
             reply = ERR_UNBLOCKED if waiter.ending == UNBLOCK_ERROR else null_array(client.resp)
@@ -138,14 +138,14 @@ class Blocking:
             self.waiters.wake(waiter)  # the session must keep the null, or a late copy of the request could still pop
         if waiter.state == PARKED:
             self.waiters.rest(waiter)
-            return self.scheduler.park(client, _WAITS_KEY)
+            return self.scheduler.park(client, WAITS_KEY)
         if self.postponing.mode and self.postponing.takes(client):
             return False
         if not waiter.ending and self._hints.yields(waiter):
-            return self.scheduler.park(client, _WAITS_TURN)
+            return self.scheduler.park(client, WAITS_TURN)
         if not self._try(client, waiter):
             return False
-        return self.scheduler.park(client, _WAITS_KEY) if waiter.state == PARKED else machine.connection_quiet(client)
+        return self.scheduler.park(client, WAITS_KEY) if waiter.state == PARKED else machine.connection_quiet(client)
 
     def _try(self, client: Client, waiter: Waiter) -> bool:
         # Returns False if it has to wait for admission.
@@ -209,19 +209,19 @@ class Blocking:
         # can't wait: it has to precede the invalidation of its own key.
         if not (client.marks & MARK_TRACKED and waiter.is_blocked and client.kind == WRITE):
             return False
-        waiter._held, waiter._held_instance, waiter.ends_at = reply, instance, self.clock.now + HELD_REPLY_US
+        waiter.held, waiter.held_instance, waiter.ends_at = reply, instance, self.clock.now + HELD_REPLY_US
         client.waiter_bytes += len(reply)
         return True
 
     def _release(self, client: Client, waiter: Waiter) -> bool:
         # The driver makes its pushes between two turns.
         waiters = self.waiters
-        if not waiter._held_turn and waiters.log.applied() >= waiter._held_instance:
-            waiter._held_turn, waiters._wants_turn = waiters._turns + 1, True
-        if not (0 < waiter._held_turn <= waiters._turns or self.clock.now >= waiter.ends_at or self._is_stopping):
-            return self.scheduler.park(client, _WAITS_TURN)
+        if not waiter.held_turn and waiters.log.applied() >= waiter.held_instance:
+            waiter.held_turn, waiters.wants_turn = waiters.turns + 1, True
+        if not (0 < waiter.held_turn <= waiters.turns or self.clock.now >= waiter.ends_at or self.is_stopping):
+            return self.scheduler.park(client, WAITS_TURN)
         client.replies += 1
-        client.output += waiter._held
+        client.output += waiter.held
         self.replies.clients.touch(client)
         return True
 
@@ -231,7 +231,7 @@ class Blocking:
         if client.waiter is not None:
             self.waiters.leave(client.waiter)
             client.waiter, client.waiter_bytes = None, 0
-            client.attempt, client.waits = TRY_FIRST, _WAITS_REPLIES
+            client.attempt, client.waits = TRY_FIRST, WAITS_REPLIES
 
     def unblock(self, client: Client, how: int) -> bool:
         """See `interfaces.ReplicaTools.unblock_client`."""
@@ -250,14 +250,14 @@ class Blocking:
         self.waiters.time_out()
         self.waiters.tell_master()
         if is_stopping:
-            self._close_all()
+            self.close_all()
         self.waiters.serve()
 
     def wakeup(self) -> int:
         """Return when `turn` has something to do."""
         return self.waiters.wakeup()
 
-    def _close_all(self) -> None:
+    def close_all(self) -> None:
         """Close the connection of each waiter, unless a try that is under way takes something."""
         for waiter in self.waiters.all:
             self.unblock(waiter.client, UNBLOCK_CLOSE)

@@ -37,19 +37,19 @@ SCRIPT_HOOK = 4  # its data has the length of the script's writes, in four bytes
 IN_READY, IN_TOUCHED, IN_BLOCKED = 1, 2, 4  # bits of `Client.lists`: the lists that contain the client
 
 # Bits of `Client.needs`: the stages that a read or write must pass beyond those of a SET or GET.
-_NEEDS_SCRIPT = 1  # it has a script
-_NEEDS_LEVEL = 2  # it is above the level that the cell was last known to have
-_NEEDS_TRIES = 4  # it may block
-_NEEDS_OUTCOME = 8  # it is a transaction that ends in another database, so the next request depends on its outcome
-_NEEDS_COPIES = 16  # its bounds are too high for the log to take it as it is, so it runs as a script does
-_NEEDS_LONG_STEP = 32  # it has exceeded the budget of an ordinary step there
+NEEDS_SCRIPT = 1  # it has a script
+NEEDS_LEVEL = 2  # it is above the level that the cell was last known to have
+NEEDS_TRIES = 4  # it may block
+NEEDS_OUTCOME = 8  # it is a transaction that ends in another database, so the next request depends on its outcome
+NEEDS_COPIES = 16  # its bounds are too high for the log to take it as it is, so it runs as a script does
+NEEDS_LONG_STEP = 32  # it has exceeded the budget of an ordinary step there
 
 # Values of `Client.waits`: what lets a request go on.
-_WAITS_REPLIES = 0  # the replies to earlier requests, if it waits at all
-_WAITS_UNPAUSE = 1  # the end of CLIENT PAUSE
-_WAITS_TURN = 2  # the next turn, in which it looks again for a master, for room in a batch, or for an instance
-_WAITS_SCRIPTS = 3  # the next batch of scripts
-_WAITS_KEY = 4  # a change of a key, or its timeout
+WAITS_REPLIES = 0  # the replies to earlier requests, if it waits at all
+WAITS_UNPAUSE = 1  # the end of CLIENT PAUSE
+WAITS_TURN = 2  # the next turn, in which it looks again for a master, for room in a batch, or for an instance
+WAITS_SCRIPTS = 3  # the next batch of scripts
+WAITS_KEY = 4  # a change of a key, or its timeout
 
 RECALLED = 1  # as `Queue.watch_stream`, which no stream has: all tests have come back from the master
 
@@ -61,11 +61,11 @@ ANSWERED = 3  # it has its reply, and is in no line any more
 
 LISTING_BYTES = 40  # of a `Listing` in the compiled core, without its keys
 
-# Kinds of kept requests. _KEPT_TESTED: a transaction whose watched keys the master has.
-_KEPT_PLAIN, _KEPT_WATCH, _KEPT_TESTED, _KEPT_ECHO = range(4)
+# Kinds of kept requests. KEPT_TESTED: a transaction whose watched keys the master has.
+KEPT_PLAIN, KEPT_WATCH, KEPT_TESTED, KEPT_ECHO = range(4)
 
 
-class _Kept(NamedTuple):
+class Kept(NamedTuple):
     """A forwarded request whose outcome its origin does not know yet."""
 
     request: bytes  # in RESP
@@ -97,18 +97,18 @@ class Stream:
     read_bytes: int = 0  # of these, read by the client
     end_reason: int = 0  # why the connection ends, for the origin
     # If its writes are marked (marks.py, resuming.py).
-    _number: int = 0  # as in StreamRecord; 0: they are not
-    _origin: int = 0  # as in StreamRecord, at the master
-    _replies: deque[bytes] = field(default_factory=deque)  # that the origin has made for the first unanswered requests
-    _replies_bytes: int = 0
-    _kept: deque[_Kept] = field(default_factory=deque)  # the other ones, with those that are not sent yet
-    _kept_bytes: int = 0
+    number: int = 0  # as in StreamRecord; 0: they are not
+    origin: int = 0  # as in StreamRecord, at the master
+    replies: deque[bytes] = field(default_factory=deque)  # that the origin has made for the first unanswered requests
+    replies_bytes: int = 0
+    kept: deque[Kept] = field(default_factory=deque)  # the other ones, with those that are not sent yet
+    kept_bytes: int = 0
     is_long: bool = field(default=False, kw_only=True)  # by the master's word, one of these takes long
-    _has_new_users: bool = False  # since the origin checked the rights for these
-    _is_undecided: bool = False  # it has ended, and the log must show what became of them; all count as unanswered
-    _lost_link: int = 0  # the master, if it has ended because the connection broke
-    _lost_number: int = 0  # the number of that master's reign by then
-    _is_refused: bool = False  # at the master: it ends before a request that has not begun
+    has_new_users: bool = False  # since the origin checked the rights for these
+    is_undecided: bool = False  # it has ended, and the log must show what became of them; all count as unanswered
+    lost_link: int = 0  # the master, if it has ended because the connection broke
+    lost_number: int = 0  # the number of that master's reign by then
+    is_refused: bool = False  # at the master: it ends before a request that has not begun
     database: int = 0  # of the first request in the outbox
 
     def add(self, request: bytes, database: int) -> None:
@@ -121,33 +121,33 @@ class Stream:
 
     def echo(self) -> bytes:
         """Return the reply of the first kept request if that is an echo, else nothing."""
-        return self._kept[0].read if self._kept and self._kept[0].kind == _KEPT_ECHO else b""
+        return self.kept[0].read if self.kept and self.kept[0].kind == KEPT_ECHO else b""
 
-    def _keep(self, kept: _Kept) -> None:
-        self._kept.append(kept)
-        self._kept_bytes += KEPT_BYTES + len(kept.request) + len(kept.read)
+    def keep(self, kept: Kept) -> None:
+        self.kept.append(kept)
+        self.kept_bytes += KEPT_BYTES + len(kept.request) + len(kept.read)
 
-    def _settle(self, reply: bytes) -> None:
+    def settle(self, reply: bytes) -> None:
         """Replace the first kept request by its reply; an empty one: it is not known."""
         self._drop_kept()
-        self._replies.append(reply)
-        self._replies_bytes += OWN_REPLY_BYTES + len(reply)
+        self.replies.append(reply)
+        self.replies_bytes += OWN_REPLY_BYTES + len(reply)
 
     def _drop_kept(self) -> None:
-        kept = self._kept.popleft()
-        self._kept_bytes -= KEPT_BYTES + len(kept.request) + len(kept.read)
+        kept = self.kept.popleft()
+        self.kept_bytes -= KEPT_BYTES + len(kept.request) + len(kept.read)
 
-    def _release(self, count: int) -> None:
+    def release(self, count: int) -> None:
         """Forget that many requests, which are answered now."""
-        for _ in range(count if self._number else 0):
-            if self._replies:
-                self._replies_bytes -= OWN_REPLY_BYTES + len(self._replies.popleft())
+        for _ in range(count if self.number else 0):
+            if self.replies:
+                self.replies_bytes -= OWN_REPLY_BYTES + len(self.replies.popleft())
             else:
                 self._drop_kept()
 
-    def _release_all(self) -> None:
-        self._release(len(self._replies) + len(self._kept))
-        self._is_undecided = False
+    def release_all(self) -> None:
+        self.release(len(self.replies) + len(self.kept))
+        self.is_undecided = False
 
 
 @dataclass(slots=True)
@@ -210,9 +210,9 @@ class AwaitedKey:
     changed_at: int = 0  # the tick of its last change
     offered: int = 0  # elements that writes of the open batch add, and for which nobody was woken yet
     joined_by: int = 0  # the serial of its newest waiter
-    _waiters: int = 0  # of this replica
+    waiters: int = 0  # of this replica
     _coming: int = 0  # elements that writes under way add
-    _coming_in: int = 0  # the instance of the last such write
+    coming_in: int = 0  # the instance of the last such write
 
 
 @dataclass(slots=True, eq=False)
@@ -223,12 +223,12 @@ class Line:
     awaits: int  # AWAITS_LIST and so on
     group: bytes
     waiters: dict["Waiter", None] = field(default_factory=dict)
-    _hints: dict["Waiter", None] = field(default_factory=dict, kw_only=True)  # the waiters of other replicas
+    hints: dict["Waiter", None] = field(default_factory=dict, kw_only=True)  # the waiters of other replicas
     empty_at: int = 0  # no change up to this tick has left anything for them
     woken: int = 0  # of the waiters, those whose tries have no outcome yet
     round: int = 0  # the `Waiters._round` in which the first of these was woken
-    _oldest_ms: int = 0  # the earliest delivery of a pending entry of the group, at the last look
-    _looks_at: int = 0  # when the next look is due
+    oldest_ms: int = 0  # the earliest delivery of a pending entry of the group, at the last look
+    looks_at: int = 0  # when the next look is due
 
 
 @dataclass(slots=True, eq=False)
@@ -250,14 +250,14 @@ class Waiter:
     ending: int = 0  # UNBLOCK_TIMEOUT and so on, once it has to stop waiting
     fruitless: bytearray = field(default_factory=bytearray)  # the reply of a try that found nothing, so far
     request: bytes = b""  # in RESP, if that reply has changed its arguments
-    _wanted: int = 1  # elements that it would take
-    _yields_until: int = 0  # its try waits for that of an older waiter until then; 0: it does not
-    _is_late: bool = False  # a hint whose replica has let a try wait in vain; none waits for it until it tries
-    _held: bytes = b""  # its reply, which waits for invalidations until `ends_at`
-    _held_instance: int = 0  # the reply first waits for this instance to be applied
-    _held_turn: int = 0  # then it waits for this value of `Waiters._turns`
-    _asks_at: int = 0  # when it next tries for its session
-    _idle_ms: int = -1  # of its CLAIM; -1: none
+    wanted: int = 1  # elements that it would take
+    yields_until: int = 0  # its try waits for that of an older waiter until then; 0: it does not
+    is_late: bool = False  # a hint whose replica has let a try wait in vain; none waits for it until it tries
+    held: bytes = b""  # its reply, which waits for invalidations until `ends_at`
+    held_instance: int = 0  # the reply first waits for this instance to be applied
+    held_turn: int = 0  # then it waits for this value of `Waiters._turns`
+    asks_at: int = 0  # when it next tries for its session
+    idle_ms: int = -1  # of its CLAIM; -1: none
 
 
 @dataclass(slots=True, eq=False)
@@ -307,15 +307,15 @@ class Client:
     takes_long: bool = field(default=False, kw_only=True)  # the tap must time the request, although it is short
     timed_out_at: int = 0  # when a request had waited too long; 0 if one was admitted since
     stuck_at: int = 0  # when it first had to wait for anything, or a pause ended; outdated unless it has waited
-    waits: int = _WAITS_REPLIES  # why its last try did not end it
+    waits: int = WAITS_REPLIES  # why its last try did not end it
     is_tapped: bool = False  # the driver is shown all requests of the connection
     # Its blocking request (blocking.py).
     waiter: Waiter | None = None  # from its first try until it ends; only at the replica that has the connection
     waiter_bytes: int = 0  # that this takes
-    _hint: Waiter | None = field(default=None, kw_only=True)  # in its place at the master, if it is forwarded
+    hint: Waiter | None = field(default=None, kw_only=True)  # in its place at the master, if it is forwarded
     attempt: int = 0  # which try is executed: TRY_FIRST and so on
     # The stages of its request (requests.py), and its scripts (scripts.py).
-    needs: int = 0  # bits: _NEEDS_SCRIPT and so on
+    needs: int = 0  # bits: NEEDS_SCRIPT and so on
     has_read: bool = False  # its script may have read keys, which CLIENT TRACKING must note
     awaits_script: bool = False  # it is in `Scripts.waiting`
     is_held_back: bool = False  # it is in the queue for room (room.py)
@@ -361,7 +361,7 @@ class Client:
 
     def open_requests(self) -> int:
         """Return the number of requests that have begun, and have no reply in `output` yet."""
-        is_popped = self.waiter is not None and bool(self.waiter._held)
+        is_popped = self.waiter is not None and bool(self.waiter.held)
         return self.pending + self.stream.unanswered + self.stream.unsent + is_popped
 
     def waiting_requests(self, most: int) -> int:
@@ -431,7 +431,7 @@ class Client:
     def size(self) -> int:
         """Return the number of buffered bytes, which is the same in both cores."""
         size = len(self.input) + len(self.output) + len(self.pushes) + len(self.stream.outbox) + self.queue.size()
-        size += self.stream._kept_bytes + self.stream._replies_bytes
+        size += self.stream.kept_bytes + self.stream.replies_bytes
         calling = self.connection == machine.CONNECTION_CALLING
         if self.parser.under_way() or self.kind != NOTHING or calling:
             size += ARGUMENT_BYTES * len(self.parser.args)
@@ -449,7 +449,7 @@ class Client:
         self.pushes.clear()
         self.stream.outbox.clear()
         self.stream.unsent = 0
-        self.stream._release_all()
+        self.stream.release_all()
         self.queue.clear()
         self.queue.drop_recalled()
         self.kind, self.data, self.listing = NOTHING, b"", None
@@ -497,17 +497,17 @@ class Batch:
     force: bool = False  # seal it even without operations, to advance the log time
     checksum: int = 0  # of the log entry, once sealed
     sealed_us: int = 0
-    _evicted_bytes: int = field(default=0, kw_only=True)  # of the keys that the operation after those of clients evicts
-    _steps: int = field(default=0, kw_only=True)  # of a cluster, which come last
-    _marks: list[tuple[bytes, bytes]] = field(default_factory=list)  # the items of its OP_MARKS
-    _marks_bytes: int = 0
-    _marked_until: int = 0  # the end of the last write that has a mark
+    evicted_bytes: int = field(default=0, kw_only=True)  # of the keys that the operation after those of clients evicts
+    steps: int = field(default=0, kw_only=True)  # of a cluster, which come last
+    marks: list[tuple[bytes, bytes]] = field(default_factory=list)  # the items of its OP_MARKS
+    marks_bytes: int = 0
+    marked_until: int = 0  # the end of the last write that has a mark
     requests: int = field(default=0, kw_only=True)  # that write or have run a script
 
     def is_full(self, config: dict) -> bool:
         """Return whether the batch has reached one of the limits in the replica's `config`."""
         most = config.get("batch_requests", 0)
-        return len(self.body) + self._marks_bytes >= config["batch_bytes"] or 0 < most <= self.requests
+        return len(self.body) + self.marks_bytes >= config["batch_bytes"] or 0 < most <= self.requests
 
     def lacks_space(self, size: int, since: int = 0) -> bool:
         """Return whether a reply of `size` bytes would exceed the limit for the replies of one batch.
@@ -561,13 +561,13 @@ class Scheduler:
     def park(self, client: Client, reason: int) -> bool:
         """Let the client's request wait until `wake`, or the next turn; return False, as a stage does for that."""
         client.waits = reason
-        if reason == _WAITS_TURN:
+        if reason == WAITS_TURN:
             self.waiting.append(client)
         return False
 
     def wake(self, client: Client) -> None:
         """Let a parked request pass its stages again."""
-        client.waits = _WAITS_REPLIES
+        client.waits = WAITS_REPLIES
         self.queue(client)
 
     def pop(self) -> Client:
@@ -596,10 +596,10 @@ class Clients:
         self.forwarded_touched: list[Client] = []  # their origins must get replies
         self.bytes = 0  # in all buffers, as last accounted
         self.complaints: list[Complaint] = []
-        self._origin = 0  # names this process in marks; 0: it has had no marked stream yet
+        self.origin = 0  # names this process in marks; 0: it has had no marked stream yet
         self.log_in: Callable[[Client, int], None]  # `Access` sets it
         self.drop_waiter: Callable[[Client], None]  # `Blocking` sets it
-        self._settle_hint: Callable[[Client], None]  # `Blocking` sets it
+        self.settle_hint: Callable[[Client], None]  # `Blocking` sets it
 
     def open(self, id: int, peer: int = 0, stream: int = 0) -> Client:
         """Add a client of this replica, or one that `peer` forwards."""

@@ -10,7 +10,7 @@ from ...spec.operations import OP_SCRIPT, OP_USERS, PUBLISHES, SCRIPT_CHANGES, S
 from ..commands.request import READ, WRITE
 from ..log.paxos import PaxosLog
 from . import connection as machine
-from .client import _NEEDS_OUTCOME, _WAITS_UNPAUSE, Client, Clients, Scheduler, is_malformed
+from .client import NEEDS_OUTCOME, WAITS_UNPAUSE, Client, Clients, Scheduler, is_malformed
 from .clock import Clock
 from .forward import Forwarding
 
@@ -35,7 +35,7 @@ class Postponing:
         """Return whether the client's request has to wait for the end of the pause."""
         if not self._takes_forwarded() if client.peer else client.packs:
             return False
-        if client.needs & _NEEDS_OUTCOME and client.transaction != machine.TRANSACTION_OUTSIDE:
+        if client.needs & NEEDS_OUTCOME and client.transaction != machine.TRANSACTION_OUTSIDE:
             return False  # it is under way
         if self.mode == PAUSE_ALL:
             is_taken = not is_malformed(client)
@@ -43,7 +43,7 @@ class Postponing:
             is_taken = client.kind in (READ, WRITE) and any(map(_may_write, op_parts(client.data)))
         if is_taken:
             self.has_forwarded |= client.peer > 0
-            self.scheduler.park(client, _WAITS_UNPAUSE)
+            self.scheduler.park(client, WAITS_UNPAUSE)
         return is_taken
 
     def turn(self) -> None:
@@ -86,4 +86,4 @@ def _may_write(part: bytes) -> bool:
 
 def _postponed(tables: list[dict[int, Client]]) -> list[Client]:
     every = (table[id] for table in tables for id in sorted(table))
-    return [client for client in every if client.waits == _WAITS_UNPAUSE and machine.connection_hears(client)]
+    return [client for client in every if client.waits == WAITS_UNPAUSE and machine.connection_hears(client)]

@@ -21,8 +21,8 @@ class Clock:
         self.number = 0  # of the master whose clock this is; 0: of none
         self.lag_ms = 0  # by how much the clock may have begun too early, as its epoch's entry says
         self.is_relied_on = False  # a client may count on the clock's pace, so it must not catch up
-        self._is_used = False  # whether the master's clock was copied or has served; if not, elections ignore it
-        self._is_held: Callable[[], bool] = lambda: False  # whether FPL.FOLLOW holds the log time
+        self.is_used = False  # whether the master's clock was copied or has served; if not, elections ignore it
+        self.is_held: Callable[[], bool] = lambda: False  # whether FPL.FOLLOW holds the log time
 
     def begin(self, walls: list[int], quorum: int, lag_ms: int = 0, opened: int = 0) -> None:
         """Start the master's clock; `walls` has the wall clock of each replica that promised, this one included.
@@ -60,9 +60,9 @@ class Clock:
 
     def master_ms(self) -> int:
         """Return the log time at which a batch takes effect that is sealed now."""
-        return self.time_ms if self._is_held() else self._stamp_ms()
+        return self.time_ms if self.is_held() else self.stamp_ms()
 
-    def _stamp_ms(self) -> int:
+    def stamp_ms(self) -> int:
         """Return the time for a batch that is sealed now; it is never earlier than that of a log entry.
 
         It rounds up, because the wall clock at its start was cut to milliseconds. Otherwise a client that sets a

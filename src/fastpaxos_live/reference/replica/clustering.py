@@ -14,7 +14,7 @@ from ..commands.request import WRITE
 from ..commands.steps import check_cluster
 from ..log.paxos import PaxosLog
 from ..store.databases import Databases
-from .client import _NEEDS_COPIES, _NEEDS_LONG_STEP, _NEEDS_SCRIPT, Batch, Client
+from .client import NEEDS_COPIES, NEEDS_LONG_STEP, NEEDS_SCRIPT, Batch, Client
 
 
 class Clustering:
@@ -49,7 +49,7 @@ class Clustering:
 
     def holds_time(self, time_ms: int) -> bool:
         """Return whether no entry may be made just to reach that time: it would remove fields, which is a write."""
-        return self.holds_writes and self._dbs._has_due_fields(time_ms)
+        return self.holds_writes and self._dbs.has_due_fields(time_ms)
 
     def refusal(self, operation: bytes) -> bytes:
         """Return the error that an operation would get if it were applied now, or nothing."""
@@ -62,7 +62,7 @@ class Clustering:
         _, flags, number, [(id, inner)] = op_decode(client.data, 0)
         if error := gone(self._cluster, slot_of(inner)) if self.is_foreign(inner) else self.refusal(inner):
             client.data = op_encode(OP_SESSION, flags, number, [(id, op_encode(OP_REPLY, 0, 0, [(b"", error)]))])
-            client.needs &= ~(_NEEDS_SCRIPT | _NEEDS_COPIES | _NEEDS_LONG_STEP)
+            client.needs &= ~(NEEDS_SCRIPT | NEEDS_COPIES | NEEDS_LONG_STEP)
         return bool(error)
 
     def is_foreign(self, operation: bytes) -> bool:
@@ -95,7 +95,7 @@ class Clustering:
     def due_bytes(self, batch: Batch) -> int:
         """Return the size of the steps, if they can end this batch."""
         size = len(self._steps)
-        if not size or self._log.is_paused() or self._log.full(len(batch.body) + batch._marks_bytes + size):
+        if not size or self._log.is_paused() or self._log.full(len(batch.body) + batch.marks_bytes + size):
             return 0
         # A large value can't wait for an empty batch: under steady writes there is none.
         counted = min(size, PARTS_BYTES_MAX // 2)
@@ -104,6 +104,6 @@ class Clustering:
     def add_steps(self, batch: Batch) -> None:
         """End a batch that is being sealed with the steps. So no script in it has run on an older map."""
         batch.body += self._steps
-        batch._steps = len([*op_places(self._steps, 0)])
-        batch.count += batch._steps
+        batch.steps = len([*op_places(self._steps, 0)])
+        batch.count += batch.steps
         self._steps = b""

@@ -93,8 +93,8 @@ class Counts:
             "misses": shared.misses,
             "changes": shared.changes,
             "expired": self.expired,
-            "expired_fields": shared._expired_fields,
-            "evicted": shared._evicted,
+            "expired_fields": shared.expired_fields,
+            "evicted": shared.evicted,
             "bytes_in": self.bytes_in,
             "bytes_out": self.bytes_out,
         }

@@ -7,7 +7,7 @@ joins the stream as a request, and the master sends it back. It has the database
 from ...codec.reply import array, bulk
 from ...spec.limits import DATABASES_MAX, ECHO_BYTES_MAX, FORWARD_BYTES_MAX
 from . import connection as machine
-from .client import _KEPT_ECHO, Client, _Kept
+from .client import KEPT_ECHO, Client, Kept
 
 ECHO_NAME = b"FPL.ECHO"  # only other replicas may send it
 
@@ -21,7 +21,7 @@ def send(client: Client, reply: bytes, database: int) -> bool:
     word = bytes([client.queue.home if machine.transaction_queues(client) else database]) + reply
     request = array([bulk(ECHO_NAME), bulk(word)])
     client.stream.add(request, client.database)
-    client.stream._keep(_Kept(request, reply, _KEPT_ECHO, client.database))
+    client.stream.keep(Kept(request, reply, KEPT_ECHO, client.database))
     client.followed += 1
     return True
 
@@ -30,7 +30,7 @@ def _may_join(client: Client) -> bool:
     # Only a marked stream keeps the reply, which is due even if the stream ends. As in follower_reads.py, echoes alone
     # don't keep a connection at the master.
     stream = client.stream
-    if not stream.master or not stream._number or stream.unanswered + stream.unsent <= client.followed:
+    if not stream.master or not stream.number or stream.unanswered + stream.unsent <= client.followed:
         return False
     return stream.request_bytes <= FORWARD_BYTES_MAX
 

@@ -24,7 +24,7 @@ from ..store.store import Store, scan
 from ..store.uses import Uses, scrambled
 from .access import Access
 from .admission import Admission
-from .client import _NEEDS_COPIES, _NEEDS_SCRIPT, _NEEDS_TRIES, Batch, Client
+from .client import NEEDS_COPIES, NEEDS_SCRIPT, NEEDS_TRIES, Batch, Client
 
 
 class _Sample(NamedTuple):
@@ -66,25 +66,25 @@ class Eviction:
         self._ceilings = [INSTANCE_MAX] * DATABASES_MAX  # as `Tables.ceiling` last gave them
         self._near_at = INSTANCE_MAX  # no database is near its ceiling until `Shared.added` is this
         self._leaving = [(0, 0)] * SLOTS  # by instance: the database of its `_Need`, and the victims from there
-        admission._may_evict, self._batches._evict = self.may_help, self.add_victims
-        admission._meets_ceiling, admission._passes_ceiling = self._meets_ceiling, self._passes_ceiling
-        admission._lacks_slots, admission._wait_at_ceiling = self._lacks_slots, self._wait_at_ceiling
+        admission.may_evict, self._batches.evict = self.may_help, self.add_victims
+        admission._meets_ceiling, admission.passes_ceiling = self._meets_ceiling, self._passes_ceiling
+        admission.lacks_slots, admission.wait_at_ceiling = self._lacks_slots, self._wait_at_ceiling
 
     def choose(self, policy: int, revision: int) -> None:
         """See `interfaces.ReplicaDriver.choose_eviction`."""
         order = policy & ~spec.POLICY_VOLATILE
         self._policy, self._revision, self._retry_at = policy, revision, 0
-        self._dbs._uses = self._dbs._uses or Uses() if order in (spec.POLICY_LRU, spec.POLICY_LFU) else None
-        if self._dbs._uses:
-            self._dbs._uses.by_frequency = order == spec.POLICY_LFU
-            self._dbs._uses.set_time(self._clock.now)
+        self._dbs.uses = self._dbs.uses or Uses() if order in (spec.POLICY_LRU, spec.POLICY_LFU) else None
+        if self._dbs.uses:
+            self._dbs.uses.by_frequency = order == spec.POLICY_LFU
+            self._dbs.uses.set_time(self._clock.now)
         self._near_at = INSTANCE_MAX
 
     def turn(self) -> None:
         """Let the table of uses grow with the keys, and have a log entry made if keys must go."""
         if not self._policy:
             return
-        if uses := self._dbs._uses:
+        if uses := self._dbs.uses:
             most = min(self._admission.memory_max // spec.USES_SHARE // (8 * spec.USES_WAYS), 1 << spec.USES_BITS_MAX)
             uses.wanted = min(self._dbs.all_keys // spec.USES_KEYS, most)
             uses.set_time(self._clock.now)
@@ -100,8 +100,8 @@ class Eviction:
 
     def must_forward(self) -> bool:
         """Return whether a follower leaves this read to the master."""
-        self._reads += self._dbs._uses is not None
-        return self._dbs._uses is not None and self._reads % spec.EVICT_FORWARDED == 0
+        self._reads += self._dbs.uses is not None
+        return self._dbs.uses is not None and self._reads % spec.EVICT_FORWARDED == 0
 
     def may_help(self) -> bool:
         """Return whether a store above its limit is about to shrink."""
@@ -112,22 +112,22 @@ class Eviction:
     def _candidates(self) -> list[int]:
         # By database, with hidden keys.
         stores = map(self._dbs.of, range(DATABASES_MAX))
-        return [len(store._expiry) if self._policy & spec.POLICY_VOLATILE else store.all_keys for store in stores]
+        return [len(store.expiry) if self._policy & spec.POLICY_VOLATILE else store.all_keys for store in stores]
 
     def _need(self) -> _Need:
         # Below the limit and below each ceiling there is room for the writes that come meanwhile.
         dbs, most = self._dbs, self._admission.memory_max
         need = self._look_at_ceilings()
-        left = most - most // GROWN_SHARE + sum(batch._evicted_bytes for batch in self._batches.in_flight.values())
+        left = most - most // GROWN_SHARE + sum(batch.evicted_bytes for batch in self._batches.in_flight.values())
         need.memory, need.for_table = max(dbs.shared.memory - left, 0), max(need.for_table - left, 0)
         for instance, batch in self._batches.in_flight.items():
             database, keys = self._leaving[instance % SLOTS]
-            need.keys -= keys if batch._evicted_bytes and database == need.database else 0
+            need.keys -= keys if batch.evicted_bytes and database == need.database else 0
         if need.is_met(0) or not self._admission.log.serving() or not self.may_help():
             return _Need()
-        if self._admission._clustering.holds_writes:  # a write now would void the move
+        if self._admission.clustering.holds_writes:  # a write now would void the move
             return _Need()
-        if self._revision != self._access.users.revision or dbs._frees_soon():
+        if self._revision != self._access.users.revision or dbs.frees_soon():
             return _Need()  # the driver has yet to read new settings, or expired keys will make room
         return _Need() if self._batches.is_disk_full(spec.EVICT_BYTES) else need
 
@@ -148,7 +148,7 @@ class Eviction:
 
     def _reserved(self, number: int, client: Client | None = None) -> int:
         # Returns the keys that the first client in the queue for room is known to add, unless it is this one.
-        first = next(iter(self._admission._room.clients), client)
+        first = next(iter(self._admission.room.clients), client)
         return first.new_keys if first and first is not client and first.new_keys_at == number else 0
 
     def _exceeds(self, client: Client, number: int, keys: int) -> bool:
@@ -160,21 +160,21 @@ class Eviction:
     def _meets_ceiling(self, client: Client) -> bool:
         # Whether a write must wait, since with those under way it may take a database above its ceiling. Eviction
         # comes last in a batch, which would be too late. No key goes for a bound: a run on the copies shows the truth.
-        if not self._policy or client.needs & (_NEEDS_SCRIPT | _NEEDS_COPIES):
+        if not self._policy or client.needs & (NEEDS_SCRIPT | NEEDS_COPIES):
             return False
         if not client.new_keys and not self._is_near(op_size(client.data, 0)):
             return False
         pending, must_wait = sum(growth.keys for growth in self._batches.growths()), False
         client.new_keys, candidates = 0, self._candidates()
-        for number, keys in enumerate(self._bound_keys(client.data, pending > 0 or not client.needs & _NEEDS_TRIES)):
+        for number, keys in enumerate(self._bound_keys(client.data, pending > 0 or not client.needs & NEEDS_TRIES)):
             if not keys or not self._exceeds(client, number, pending + keys):
                 continue
             must_wait, ceiling = True, self._ceilings[number]
             is_kept_free = keys <= min(ceiling, candidates[number]) // spec.CEILING_SHARE
             if is_kept_free or self._dbs.of(number).all_keys + keys <= ceiling:
                 continue
-            if self._admission._suits_copies(client):
-                client.needs |= _NEEDS_COPIES
+            if self._admission.suits_copies(client):
+                client.needs |= NEEDS_COPIES
                 return False
             if not pending:
                 client.new_keys, client.new_keys_at = keys, number
@@ -187,7 +187,7 @@ class Eviction:
             opcode, _, arg, items = op_decode(part, 0)
             number = arg if opcode in TO_DATABASE else op_database(part, 0)
             if (opcode in NEEDS_MEMORY or opcode in COPIES or opcode in MOVES) and 0 <= number < DATABASES_MAX:
-                are_new = [key not in self._dbs.of(number)._entries for key, _ in items[: part_keys(part)]]
+                are_new = [key not in self._dbs.of(number).entries for key, _ in items[: part_keys(part)]]
                 if opcode in MOVES:
                     are_new = are_new[1:] if may_fill_sources or not are_new[0] else []
                 new[number] += sum(are_new)
@@ -206,9 +206,9 @@ class Eviction:
         return client.new_keys > 0 and self._exceeds(client, client.new_keys_at, client.new_keys)
 
     def _wait_at_ceiling(self, client: Client) -> bool:
-        is_refused = self._admission._wait_for_room(client)
-        if self._dbs._frees_soon() or not self._need().is_met(0):  # else the entries in flight decide
-            self._admission._force_entry()
+        is_refused = self._admission.wait_for_room(client)
+        if self._dbs.frees_soon() or not self._need().is_met(0):  # else the entries in flight decide
+            self._admission.force_entry()
         return is_refused
 
     def _is_near(self, size: int) -> bool:
@@ -228,9 +228,9 @@ class Eviction:
             if room < 0 and (items or batch.count):
                 break
             items.append((sample.key, sample.version.to_bytes(8, "little") + bytes([sample.database])))
-            batch._evicted_bytes += sample.memory
+            batch.evicted_bytes += sample.memory
             need.keys -= sample.database == need.database
-            if need.is_met(batch._evicted_bytes):
+            if need.is_met(batch.evicted_bytes):
                 break
         self._leaving[(self._admission.log.proposed() + 1) % SLOTS] = need.database, keys - need.keys
         if items:
@@ -255,9 +255,9 @@ class Eviction:
     def _draw(self, store: Store, count: int) -> Iterator[tuple[bytes, Entry]]:
         self._draws += 1
         if self._policy & spec.POLICY_VOLATILE:
-            step = len(store._expiry) // count
-            first = scrambled(0, self._draws) % len(store._expiry)
-            keys = [store._expiry._at((first + at * step) % len(store._expiry)).key for at in range(count)]
+            step = len(store.expiry) // count
+            first = scrambled(0, self._draws) % len(store.expiry)
+            keys = [store.expiry.at((first + at * step) % len(store.expiry)).key for at in range(count)]
             keys = [key for key in keys if store.deadline(key)]  # a hash may only end with its last field
             keys = [key for key in keys if not self._dbs.shared.cluster.is_foreign(key)]
         else:
@@ -270,9 +270,9 @@ class Eviction:
         return ((key, entry) for key in keys[:count] if (entry := store.peek(key)))
 
     def _sample(self, store: Store, key: bytes, entry: Entry, order: int) -> _Sample:
-        hash, policy = store._hash(key) + store.number, self._policy & ~spec.POLICY_VOLATILE
-        if self._dbs._uses:
-            worth = self._dbs._uses.worth(hash)
+        hash, policy = store.hash(key) + store.number, self._policy & ~spec.POLICY_VOLATILE
+        if self._dbs.uses:
+            worth = self._dbs.uses.worth(hash)
         elif policy == spec.POLICY_RANDOM:
             worth = scrambled(hash % (1 << 64), self._draws)
         else:

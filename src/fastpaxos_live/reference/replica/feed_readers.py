@@ -115,7 +115,7 @@ class Watchers:
             if watcher.position < feed.end():
                 self._due_at = 0
                 return b""
-            if self.admission._is_stranded:
+            if self.admission.is_stranded:
                 return ERR_NO_MASTER if self.admission.masterless else ERR_STRANDED
             if self._waits(watcher, watcher.query.block_us):
                 return b""

@@ -13,7 +13,7 @@ from ..commands.apply import reads_expired, shows_time_left
 from ..log.paxos import PaxosLog
 from ..store.databases import Databases
 from .admission import Admission
-from .client import _WAITS_TURN, Client, Scheduler
+from .client import WAITS_TURN, Client, Scheduler
 from .clock import Clock
 from .replies import Replies
 
@@ -29,7 +29,7 @@ class FollowerReads:
         self.replies, self.admission = replies, admission
         self.wait_us = config["beat_us"]  # for a read index; after that the master may be quicker
         self.answered = 0
-        self._must_forward: Callable[[], bool] = lambda: False  # `Eviction` decides that
+        self.must_forward: Callable[[], bool] = lambda: False  # `Eviction` decides that
 
     def read(self, client: Client) -> bool:
         """Answer a read, or route it; return False if it has to wait. The sub-lease lasts, by the present clock."""
@@ -44,8 +44,8 @@ class FollowerReads:
             is_late = self.clock.now >= client.indexed_at + self.wait_us
             if is_late or client.read_index > log.highest() or self.admission.masterless:
                 return self.admission.route(client)
-            return self.scheduler.park(client, _WAITS_TURN)
-        if self._must_forward():
+            return self.scheduler.park(client, WAITS_TURN)
+        if self.must_forward():
             return self.admission.route(client)
         self.replies.read(client, client.command, client.data, self.clock.time_ms, hold=False)
         self.replies.clients.touch(client)

@@ -71,7 +71,7 @@ class Forwarding:
 
     def __init__(self, clock: Clock, log: PaxosLog, clients: Clients, scheduler: Scheduler, replies: Replies) -> None:
         self.clock, self.log, self.clients, self.scheduler, self.replies = clock, log, clients, scheduler, replies
-        self._me = log._settings().replica
+        self._me = log.given_settings().replica
         self.blocked: list[Client] = []  # their requests or reports found the channel full
         self.leader = 0  # the replica that this one followed last, which may be itself
         self.generation = 0  # numbers the streams that begin here
@@ -84,7 +84,7 @@ class Forwarding:
         # A replica that has become master sends the rest of its streams to itself.
         if peer != self._me:
             return self.log.offer(peer, 1, frame)
-        return self.on_frame(peer, frame_decode(self.log._settings().cell_id, frame, 0, len(frame)))
+        return self.on_frame(peer, frame_decode(self.log.given_settings().cell_id, frame, 0, len(frame)))
 
     def on_frame(self, peer: int, frame: Frame) -> bool:
         """Take a frame of a stream; return False if no replica sends such a frame."""
@@ -176,13 +176,13 @@ class Forwarding:
         if client.stream.master != master:
             if busy:
                 return False
-            self._begin(client, master)
+            self.begin(client, master)
         stream, args = client.stream, client.parser.args
         if busy and stream.request_bytes > FORWARD_BYTES_MAX:
             return False
         if not busy:
-            stream.progress_at, stream._has_new_users, stream.is_long = self.clock.now, False, False
-            stream._number = self._resuming.number_for(master)
+            stream.progress_at, stream.has_new_users, stream.is_long = self.clock.now, False, False
+            stream.number = self._resuming.number_for(master)
         if is_exec(client):  # its operation, in arguments that are not too long for a request
             most = min(client.parser.value_bytes_max, VALUE_BYTES_MAX)  # the master may have the lower default
             args = [FORWARDED_EXEC, *(client.data[at : at + most] for at in range(0, len(client.data), most))]
@@ -190,7 +190,7 @@ class Forwarding:
         if client.waiter is not None and client.waiter.request:
             request = client.waiter.request
         stream.add(request, client.database)
-        if stream._number:
+        if stream.number:
             self._resuming.keep(client, request)
         if client.marks and client.kind != WATCH:
             self.replies.pushes.note_operation(client, client.data, is_executed=False)
@@ -199,13 +199,13 @@ class Forwarding:
             client.queue.watch_stream = stream.id
         return True
 
-    def _begin(self, client: Client, master: int) -> None:
+    def begin(self, client: Client, master: int) -> None:
         self.hang_up(client)
         self.generation += 1
         before = client.stream
         client.stream = Stream(
             self.generation << 32 | client.id, master=master, request_bytes=before.request_bytes,
-            _has_new_users=before._has_new_users)
+            has_new_users=before.has_new_users)
 
     def flush(self, client: Client) -> None:
         """Send the requests that `forward` collected, as soon as the channel takes them."""
@@ -243,8 +243,8 @@ class Forwarding:
 
     def _data_frame(self, client: Client, count: int, size: int) -> bytes:
         stream = client.stream
-        resp = client.resp & ~STREAM_UNMARKED if stream._number else client.resp
-        record = _RECORD.pack(stream._number, self.clients._origin) if stream._number and count else b""
+        resp = client.resp & ~STREAM_UNMARKED if stream.number else client.resp
+        record = _RECORD.pack(stream.number, self.clients.origin) if stream.number and count else b""
         login = client.login
         if count and client.other_login:  # the master may have newer users, under which only that one is valid
             login, record = LOGIN_PAIR, record + _PAIR.pack(login, client.other_login)
@@ -271,7 +271,7 @@ class Forwarding:
 
     def _send_outbox(self, client: Client) -> None:
         stream = client.stream
-        size = HEADER_BYTES + len(stream.outbox) + STREAM_RECORD_BYTES * bool(stream._number)
+        size = HEADER_BYTES + len(stream.outbox) + STREAM_RECORD_BYTES * bool(stream.number)
         size += LOGIN_PAIR_BYTES * bool(client.other_login)
         if stream.master != self._me and not self.log.may_send(stream.master, 1, size):
             self._block(client)
@@ -314,24 +314,24 @@ class Forwarding:
             return
         asked = count <= stream.unanswered and (stream.unanswered or not payload)
         if frame.number > stream.answered or frame.sent != stream.received_bytes or not asked:
-            self._end(client, CUT_OFF)
+            self.end(client, CUT_OFF)
             return
-        self._take_replies(client, payload, count, frame.commit)
+        self.take_replies(client, payload, count, frame.commit)
         stream.received_bytes += len(payload)
         stream.is_long |= not (payload or count or frame.flags)
         if frame.flags:
             stream.master = 0  # the master ended the stream, and needs no reset
             reason = min((frame.flags & ~STREAM_REFUSED) - 1 & 0xFF, CUT_OFF)
-            if frame.flags & STREAM_REFUSED and not stream._replies:
+            if frame.flags & STREAM_REFUSED and not stream.replies:
                 stream.sent = stream.answered
-            (self._leave if reason == MASTER_CHANGED else self._end)(client, reason)
+            (self._leave if reason == MASTER_CHANGED else self.end)(client, reason)
         self.replies.resume(client)
 
-    def _take_replies(self, client: Client, payload: bytes, count: int, instance: int) -> None:
+    def take_replies(self, client: Client, payload: bytes, count: int, instance: int) -> None:
         stream = client.stream
         if client.waiter is None or not self.replies.take_reply(client, payload, count > 0, instance):
             _relay(client, payload, count)
-        stream._release(count)
+        stream.release(count)
         stream.answered += count
         stream.unanswered -= count
         stream.progress_at = self.clock.now
@@ -351,14 +351,14 @@ class Forwarding:
         """End the streams that have shown no progress for `limit` us."""
         for client in self.clients.by_id():
             if client.away() and self.clock.now - client.stream.progress_at > limit:
-                self._end(client, TIMED_OUT)
+                self.end(client, TIMED_OUT)
 
     def _leave(self, client: Client, reason: int, lost_link: int = 0) -> None:
         # The stream ends because its master may be gone.
         if not self._resuming.suspend(client, lost_link):
-            self._end(client, reason)
+            self.end(client, reason)
 
-    def _end(self, client: Client, reason: int) -> None:
+    def end(self, client: Client, reason: int) -> None:
         # Requests that were sent have an unknown outcome, unless the log has shown it; the others were not executed.
         self.hang_up(client)
         was_away = client.away()
@@ -370,9 +370,9 @@ class Forwarding:
         if was_away and not client.stream.unanswered:
             for _ in range(unsent):
                 client.write(client.stream.echo() or ERR_NOT_DONE[reason])
-                client.stream._release(1)
+                client.stream.release(1)
             self.replies.wake(client)
-        client.stream._release_all()
+        client.stream.release_all()
 
     def hang_up(self, client: Client) -> None:
         """End the client's stream, if it has one."""
@@ -401,9 +401,9 @@ class Forwarding:
             return
         stream.expected += frame.instance
         client.resp, client.attempt = frame.flags & 1 | 2, frame.flags >> 2 & 3
-        requests, stream._number = frame.payload, 0
+        requests, stream.number = frame.payload, 0
         if not frame.flags & STREAM_UNMARKED:
-            stream._number, stream._origin = _RECORD.unpack(requests[-STREAM_RECORD_BYTES:])
+            stream.number, stream.origin = _RECORD.unpack(requests[-STREAM_RECORD_BYTES:])
             requests = requests[:-STREAM_RECORD_BYTES]
         if (client.login, client.other_login) not in ((login, other), (other, login)):
             client.other_login = other
@@ -417,8 +417,8 @@ class Forwarding:
         # A reply may be longer than a frame: all frames except for the last carry only bytes. Returns False if the
         # channel is full. Long replies wait here instead of in the channel, so that short ones can overtake them.
         stream = client.stream
-        if client._hint is not None and client.output:
-            self.clients._settle_hint(client)
+        if client.hint is not None and client.output:
+            self.clients.settle_hint(client)
         while client.connection != machine.CONNECTION_GONE and (
             client.output or client.connection == machine.CONNECTION_CLOSING
         ):
@@ -431,7 +431,7 @@ class Forwarding:
             ends = last and client.connection == machine.CONNECTION_CLOSING
             frame = self.log.frame(
                 STREAM_REPLIES, number=stream.answered, instance=count, sent=stream.sent_bytes,
-                flags=1 + stream.end_reason | STREAM_REFUSED * stream._is_refused if ends else 0, extra=stream.id,
+                flags=1 + stream.end_reason | STREAM_REFUSED * stream.is_refused if ends else 0, extra=stream.id,
                 payload=payload, commit=self.log.applied() if client.attempt else 0)
             if not self._offer(client.peer, frame):
                 return False
@@ -452,9 +452,9 @@ class Forwarding:
         frame = self.log.frame(STREAM_REPLIES, number=stream.answered, sent=stream.sent_bytes, extra=stream.id)
         return self._offer(client.peer, frame)
 
-    def _end_marked(self) -> None:
+    def end_marked(self) -> None:
         """End the marked streams that wait for batches: this replica is no longer the master."""
         for table in self.clients.forwarded:
             for _, client in sorted(table.items()):
-                if client.pending and client.stream._number and machine.connection_hears(client):
+                if client.pending and client.stream.number and machine.connection_hears(client):
                     self.replies.close(client, MASTER_CHANGED)

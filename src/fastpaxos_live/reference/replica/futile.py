@@ -3,8 +3,8 @@
 from ..commands.apply import is_futile, may_be_futile, reads_expired, run_futile
 from . import connection as machine
 from .admission import Admission
-from .client import _NEEDS_TRIES, Client
-from .reads import _awaits_heartbeat
+from .client import NEEDS_TRIES, Client
+from .reads import awaits_heartbeat
 from .scripts import GATHERING, Scripts
 
 
@@ -24,7 +24,7 @@ class Futile:
             return False
         if not self._is_alone(client) or not self._has_lease(client):
             return False
-        if self.dbs.shared._is_time_held or self.admission._clustering.refusal(operation):
+        if self.dbs.shared.is_time_held or self.admission.clustering.refusal(operation):
             return False
         # By the log time alone, a lock that has expired would look taken for up to a heartbeat.
         if not is_futile(self.dbs, operation) or reads_expired(self.dbs, operation, 0, self.clock.master_ms()):
@@ -44,12 +44,12 @@ class Futile:
         # Whether the request overtakes no write, also none whose client has given up. Of the forwarded requests only a
         # try is surely alone on its stream: if its reply were lost, later writes of the stream would get errors.
         scripts = self.scripts
-        if not scripts._is_drained() or scripts.waiting or scripts.phase != GATHERING:
+        if not scripts.is_drained() or scripts.waiting or scripts.phase != GATHERING:
             return False
-        return machine.connection_quiet(client) and (not client.peer or client.needs & _NEEDS_TRIES > 0)
+        return machine.connection_quiet(client) and (not client.peer or client.needs & NEEDS_TRIES > 0)
 
     def _has_lease(self, client: Client) -> bool:
         # Whether the reply will hardly wait for a heartbeat. The check after the run is the one that counts.
-        if client.marks or _awaits_heartbeat(client):
+        if client.marks or awaits_heartbeat(client):
             return False
         return not self.admission.config.get("quorum_reads", False) and self.log.may_read()

@@ -35,16 +35,16 @@ class Hints:
 
     def arrive(self, client: Client, pop: bytes) -> bool:
         """Give a forwarded try the hint of its earlier tries, or a new one. Return whether it has got one now."""
-        if client._hint is not None and client._hint.state == DUE:
+        if client.hint is not None and client.hint.state == DUE:
             return False  # it has been here before
         if client.attempt != TRY_WOKEN:
             self.drop(client)
-        if client._hint is not None:
-            client._hint.state, client._hint._is_late = DUE, False
+        if client.hint is not None:
+            client.hint.state, client.hint.is_late = DUE, False
         elif (timeout_ms := op_decode(pop, 0).arg) >= 0 and self._may_join(client, pop):
-            hint = client._hint = self.waiters.join(client, pop, timeout_ms)
+            hint = client.hint = self.waiters.join(client, pop, timeout_ms)
             hint.ends_at = self.clock.now + 1000 * hint.timeout_ms if hint.timeout_ms else INSTANCE_MAX
-        return client._hint is not None
+        return client.hint is not None
 
     def _may_join(self, client: Client, pop: bytes) -> bool:
         has_room = len(pop) <= HINT_BYTES_MAX and self.waiters.places + op_count(pop) <= PLACES_MAX // 2
@@ -52,48 +52,48 @@ class Hints:
 
     def settle(self, client: Client) -> None:
         """Look at the replies that leave for a client with a hint: it waits on only after a fruitless one."""
-        if client._hint is not None and client.output[0] == FRUITLESS:
-            client._hint.state = PARKED
+        if client.hint is not None and client.output[0] == FRUITLESS:
+            client.hint.state = PARKED
         else:
             self.drop(client)
 
     def drop(self, client: Client) -> None:
         """Forget the client's hint, if it has one."""
-        if client._hint is not None:
-            self.waiters.leave(client._hint)
-            client._hint = None
+        if client.hint is not None:
+            self.waiters.leave(client.hint)
+            client.hint = None
 
     def yields(self, waiter: Waiter) -> bool:
         """Return whether a try has to wait, since it would take an element from an older waiter of another replica."""
         line, count = self._source(waiter)
         peer = self._awaited_peer(line, waiter, count) if line is not None else 0
         if line is not None and peer:
-            waiter._yields_until = waiter._yields_until or self.clock.now + self.patience_us
-            if self.clock.now < waiter._yields_until:
+            waiter.yields_until = waiter.yields_until or self.clock.now + self.patience_us
+            if self.clock.now < waiter.yields_until:
                 return True
-            self.waiters.scheduler.charge(len(line._hints))
-            for hint in line._hints:  # else each of them would delay a further try
-                hint._is_late |= hint.client.peer == peer and hint.state == PARKED
-        waiter._yields_until = 0
+            self.waiters.scheduler.charge(len(line.hints))
+            for hint in line.hints:  # else each of them would delay a further try
+                hint.is_late |= hint.client.peer == peer and hint.state == PARKED
+        waiter.yields_until = 0
         return False
 
     def _source(self, waiter: Waiter) -> tuple[Line | None, int]:
         # Returns the line from which a try would take, and the number of its elements, if hints matter.
-        if self.log.serving() and any(line._hints for line in waiter.lines):
+        if self.log.serving() and any(line.hints for line in waiter.lines):
             for line in waiter.lines:
                 count = servable(self.waiters.dbs.of(line.key.database), line.key.name, line.awaits, line.group)
-                if count := count + self.waiters._coming(line.key):
+                if count := count + self.waiters.coming(line.key):
                     return line, count
         return None, 0
 
     def _awaited_peer(self, line: Line, waiter: Waiter, count: int) -> int:
         # Returns the replica of the oldest waiter whose try has yet to run, if there is not enough for all.
-        peer, ahead = 0, sum(other._wanted for other in _older(line.waiters, waiter) if other.state != PARKED)
-        for hint in _older(line._hints, waiter):
+        peer, ahead = 0, sum(other.wanted for other in _older(line.waiters, waiter) if other.state != PARKED)
+        for hint in _older(line.hints, waiter):
             if hint.state == PARKED and self.clock.now >= hint.ends_at:
                 self.drop(hint.client)
-            elif hint.state == TRYING or hint._is_late or hint.client.peer == waiter.client.peer:
-                ahead += hint._wanted * (hint.state != PARKED)  # a replica orders its own
+            elif hint.state == TRYING or hint.is_late or hint.client.peer == waiter.client.peer:
+                ahead += hint.wanted * (hint.state != PARKED)  # a replica orders its own
             else:
-                peer, ahead = peer or hint.client.peer, ahead + hint._wanted
-        return peer if count < ahead + waiter._wanted else 0
+                peer, ahead = peer or hint.client.peer, ahead + hint.wanted
+        return peer if count < ahead + waiter.wanted else 0

@@ -40,7 +40,7 @@ class Local:
         self.clock: Callable[[], int] | None = None  # None: the driver answers all of them
         self.syncs = False  # a majority syncs before it acknowledges, until the next table of users
         self.log: PaxosLog | None = None
-        self._searched = 0  # the entries in flight up to this instance have no table of users
+        self.searched = 0  # the entries in flight up to this instance have no table of users
 
     def answer(self, client: Client, quorum: int) -> None:
         """Replace the call that was just encoded by its reply, if it is one of these."""
@@ -60,10 +60,10 @@ class Local:
         log = self.log
         if not self.syncs or log is None or not log.serving():
             return False
-        self._searched = max(self._searched, log.applied())
-        while self._searched < log.proposed() and not _has_table(log.value_in_flight(self._searched + 1)):
-            self._searched += 1
-        return self._searched >= log.proposed()
+        self.searched = max(self.searched, log.applied())
+        while self.searched < log.proposed() and not _has_table(log.value_in_flight(self.searched + 1)):
+            self.searched += 1
+        return self.searched >= log.proposed()
 
     def renewed(self, command: str, reply: bytes) -> bytes:
         """Return a reply that has waited, as for the writes before it. TIME is read again."""

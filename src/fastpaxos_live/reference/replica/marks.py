@@ -17,7 +17,7 @@ from ..commands.cost import cost, is_cheap
 from ..commands.reply_bounds import reply_bound
 from ..store.databases import Databases
 from . import connection as machine
-from .client import _KEPT_ECHO, _KEPT_TESTED, _KEPT_WATCH, Batch, Client, Clients
+from .client import KEPT_ECHO, KEPT_TESTED, KEPT_WATCH, Batch, Client, Clients
 from .replies import ERR_NOT_DONE, MASTER_CHANGED
 
 _RECORD = packing(MarkRecord)
@@ -38,23 +38,23 @@ class Mark(NamedTuple):
 # --- at the master
 def _next_mark(client: Client, at: int, writes: int) -> Mark:
     stream = client.stream
-    return Mark(stream._origin, stream.id, stream.answered + client.replies + client.pending, VALUE_BYTES + at, writes)
+    return Mark(stream.origin, stream.id, stream.answered + client.replies + client.pending, VALUE_BYTES + at, writes)
 
 
 def _add(batch: Batch, mark: Mark, reply: bytes) -> None:
-    batch._marks.append((_RECORD.pack(*mark), reply))
-    batch._marks_bytes += ITEM_BYTES + MARK_BYTES + len(reply)
+    batch.marks.append((_RECORD.pack(*mark), reply))
+    batch.marks_bytes += ITEM_BYTES + MARK_BYTES + len(reply)
 
 
 def mark_write(batch: Batch, client: Client, at: int) -> None:
     """Mark the batch's last operation, which begins at `at`, before its client gets the hook."""
     mark = _next_mark(client, at, 1)
-    last = Mark(*_RECORD.unpack(batch._marks[-1][0])) if batch._marks and batch._marked_until == at else None
+    last = Mark(*_RECORD.unpack(batch.marks[-1][0])) if batch.marks and batch.marked_until == at else None
     if last and last.writes and last._replace(request=last.request + last.writes)[:3] == mark[:3]:
-        batch._marks[-1] = _RECORD.pack(*last._replace(writes=last.writes + 1)), b""
+        batch.marks[-1] = _RECORD.pack(*last._replace(writes=last.writes + 1)), b""
     else:
         _add(batch, mark, b"")
-    batch._marked_until = len(batch.body)
+    batch.marked_until = len(batch.body)
 
 
 def mark_script(batch: Batch, client: Client, at: int, reply: bytes) -> None:
@@ -66,7 +66,7 @@ def mark_script(batch: Batch, client: Client, at: int, reply: bytes) -> None:
 
 def marks_of(batch: Batch) -> bytes:
     """Return what follows the writes in the batch's log entry."""
-    return op_encode(OP_MARKS, 0, 0, batch._marks) if batch._marks else b""
+    return op_encode(OP_MARKS, 0, 0, batch.marks) if batch.marks else b""
 
 
 def _publishes(operations: bytes, at: int) -> bool:
@@ -94,9 +94,9 @@ class Applier:
         self._run_until(value, at, len(value), time_ms)
 
     def _own_marks(self, value: bytes) -> Iterator[tuple[Mark, bytes]]:
-        for at in op_places(value, VALUE_BYTES) if self.clients._origin else ():
+        for at in op_places(value, VALUE_BYTES) if self.clients.origin else ():
             for key, reply in op_decode(value, at).items if op_code(value, at) == OP_MARKS else ():
-                if len(key) == MARK_BYTES and (mark := Mark(*_RECORD.unpack(key))).origin == self.clients._origin:
+                if len(key) == MARK_BYTES and (mark := Mark(*_RECORD.unpack(key))).origin == self.clients.origin:
                     yield mark, reply
 
     def _run_until(self, value: bytes, at: int, end: int, time_ms: int) -> int:
@@ -108,18 +108,18 @@ class Applier:
     def _answer(self, client: Client, mark: Mark, reply: bytes, value: bytes, at: int, time_ms: int) -> int:
         # Returns where the operations go on.
         stream = client.stream
-        known = stream.answered + len(stream._replies)
+        known = stream.answered + len(stream.replies)
         for _ in range(known, mark.request):
-            stream._settle(self._unmarked_reply(client, time_ms))
+            stream.settle(self._unmarked_reply(client, time_ms))
         if not mark.writes:
-            stream._settle(reply)
+            stream.settle(reply)
         for request in range(mark.request, mark.request + mark.writes):
             if at == len(value):
                 break
             output = bytearray() if request >= known and not _publishes(value, at) else None
             run(self.dbs, value, at, time_ms, client.resp, output)
             if request >= known:
-                stream._settle(_UNKNOWN if output is None else bytes(output))
+                stream.settle(_UNKNOWN if output is None else bytes(output))
             at += op_size(value, at)
         self.dbs.shared.failures.clear()  # the master counts these
         return at
@@ -127,14 +127,14 @@ class Applier:
     def _unmarked_reply(self, client: Client, time_ms: int) -> bytes:
         # A later write is about to take effect. So this request can't be repeated, and a read must run now.
         stream = client.stream
-        _, read, kind, _ = stream._kept[0]
-        if kind == _KEPT_ECHO:
+        _, read, kind, _ = stream.kept[0]
+        if kind == KEPT_ECHO:
             return read
         if read and op_has(read, PUBLISHES):
             return _UNKNOWN
-        if kind in (_KEPT_WATCH, _KEPT_TESTED):  # the tests end with the stream, so their transaction fails
-            return OK if kind == _KEPT_WATCH else null_array(client.resp)
-        if not read or stream._has_new_users or not self._affords(read, stream._replies_bytes):
+        if kind in (KEPT_WATCH, KEPT_TESTED):  # the tests end with the stream, so their transaction fails
+            return OK if kind == KEPT_WATCH else null_array(client.resp)
+        if not read or stream.has_new_users or not self._affords(read, stream.replies_bytes):
             return ERR_NOT_DONE[MASTER_CHANGED]
         output = bytearray()
         run(self.dbs, read, 0, time_ms, client.resp, output)
@@ -154,6 +154,6 @@ class Applier:
 
 def _awaits(client: Client, mark: Mark) -> bool:
     stream = client.stream
-    if stream.id != mark.stream or not stream._number or not machine.connection_hears(client):
+    if stream.id != mark.stream or not stream.number or not machine.connection_hears(client):
         return False
-    return len(stream._replies) < mark.request + max(mark.writes, 1) - stream.answered <= stream.unanswered
+    return len(stream.replies) < mark.request + max(mark.writes, 1) - stream.answered <= stream.unanswered

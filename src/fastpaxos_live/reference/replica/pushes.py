@@ -35,14 +35,14 @@ class Pushes:
         self.outbox = bytearray()  # messages for the peers, as operations
         self.outbox_epoch = 0  # the epoch of these messages
         self.serial = 0  # of the last frame that was sent in that epoch
-        self._remind_at = 0  # when to repeat it
+        self.remind_at = 0  # when to repeat it
         self.newest = 0, 0  # epoch and serial of the newest messages that were taken here
         self._held: deque[tuple[int, bytes]] = deque()  # messages, each with the revision of the users that it awaits
         self._held_bytes = 0
-        self._users_revision: Callable[[], int]  # the replica sets it
+        self.users_revision: Callable[[], int]  # the replica sets it
         self.announces = False  # followers learn of each commit at once
         self.announces_until = 0  # until then they learn of it at once in any case, since clients wait there
-        self._has_new_epoch = False  # they learn of it at once in this turn: their streams wait for the epoch
+        self.has_new_epoch = False  # they learn of it at once in this turn: their streams wait for the epoch
         self.announced = 0  # the last instance for which they did
         dbs.publish = self.publish
 
@@ -51,11 +51,11 @@ class Pushes:
         log = self.log
         self.take_changes()
         self.send()
-        if now >= self._remind_at:
-            self._remind_at = now + spec.REMIND_US
+        if now >= self.remind_at:
+            self.remind_at = now + spec.REMIND_US
             self._remind()
-        announces = self.announces or now < self.announces_until or self._has_new_epoch
-        self._has_new_epoch = False
+        announces = self.announces or now < self.announces_until or self.has_new_epoch
+        self.has_new_epoch = False
         if announces and log.serving() and self.announced < log.applied() == log.proposed():
             self.announced = log.applied()
             log.tick(nudge=True)
@@ -86,16 +86,16 @@ class Pushes:
         self._add(Notice(spec.NOTICE_USERS, spec.NOBODY_ID, 0, 0, b"", table))
         if self.has_subscribers:
             self.dbs.shared.feed.listen(True)  # keyspace events may begin here; the driver ends this otherwise
-        while self._held and self._held[0][0] <= self._users_revision():
+        while self._held and self._held[0][0] <= self.users_revision():
             _, messages = self._held.popleft()
             self._held_bytes -= len(messages)
             self._note_messages(messages)
 
-    def _note_cluster(self) -> None:
+    def note_cluster(self) -> None:
         self.take_changes()
         self._add(Notice(spec.NOTICE_CLUSTER, spec.NOBODY_ID, 0, 0, b"", b""))
 
-    def _lose(self, why: int) -> None:
+    def lose(self, why: int) -> None:
         """Let the driver close the subscribers, which can't get all that they wait for."""
         self._held.clear()
         self._held_bytes = 0
@@ -128,7 +128,7 @@ class Pushes:
                 spec.NOTICE_OPERATION, client.id, client.caching, 0, b"", operation[: op_size(operation, 0)]))
             client.caching = spec.CACHING_NONE
 
-    def _note_writes(self, client: Client) -> None:
+    def note_writes(self, client: Client) -> None:
         """Note that the changes since `take_changes` are those of a tracked connection's script."""
         self.take_changes(client.id)
         self._add(Notice(spec.NOTICE_OPERATION, client.id, 0, 0, b"", b""))
@@ -152,7 +152,7 @@ class Pushes:
             self.newest = epoch, 0
             self._note_message(channel, message, flags)
         else:
-            self._lose(spec.LOST_ON_THE_WAY)
+            self.lose(spec.LOST_ON_THE_WAY)
         if self.dbs.shared.cluster.map and not flags:
             self._add(Notice(spec.NOTICE_RELAY, spec.NOBODY_ID, 0, 0, channel, message))
         return self.count(channel, flags)
@@ -166,7 +166,7 @@ class Pushes:
             self.newest = epoch, 0
         self.serial += 1
         self._remind()
-        self._lose(spec.LOST_BETWEEN_CELLS)
+        self.lose(spec.LOST_BETWEEN_CELLS)
 
     def _note_messages(self, messages: bytes) -> None:
         for at in op_places(messages, 0):
@@ -192,7 +192,7 @@ class Pushes:
             self._send_outbox()
 
     def _send_outbox(self) -> None:
-        revision = self._users_revision()
+        revision = self.users_revision()
         frame = self.log.frame(
             PUBLISHED, number=self.outbox_epoch, instance=self.serial, extra=revision, payload=bytes(self.outbox))
         for peer in range(1, REPLICAS_MAX + 1):
@@ -207,7 +207,7 @@ class Pushes:
                 return False
             at += size
         if self._shows_gap(frame):
-            self._lose(spec.LOST_ON_THE_WAY)
+            self.lose(spec.LOST_ON_THE_WAY)
         # Those of an earlier master may come late. They are dropped, since their publishers may have gone on.
         if (frame.number, frame.instance) > self.newest:
             self.newest = frame.number, frame.instance
@@ -223,10 +223,10 @@ class Pushes:
     def _take(self, revision: int, messages: bytes) -> None:
         if not messages or not self.has_subscribers:
             return
-        if not self._held and revision <= self._users_revision():
+        if not self._held and revision <= self.users_revision():
             self._note_messages(messages)
         elif self._held_bytes + len(messages) > spec.HELD_BYTES_MAX and self._held:
-            self._lose(spec.LOST_ON_THE_WAY)
+            self.lose(spec.LOST_ON_THE_WAY)
         else:
             self._held.append((revision, messages))
             self._held_bytes += len(messages)

@@ -12,7 +12,7 @@ from ..store.databases import Databases
 from . import connection as machine
 from .admission import Admission
 from .batch import Batches
-from .client import _WAITS_TURN, LATE_READ_HOOK, READ_HOOK, Client, Clients, Listing, Scheduler, is_exec
+from .client import LATE_READ_HOOK, READ_HOOK, WAITS_TURN, Client, Clients, Listing, Scheduler, is_exec
 from .clock import Clock
 from .forward import Forwarding
 from .replies import MASTER_CHANGED, TIMED_OUT, Replies
@@ -24,7 +24,7 @@ def _publishes_after_tests(read: bytes) -> bool:
     return op_code(read, 0) in MULTIOPS and op_counts(op_decode(read, 0).arg)[0] > 0 and op_has(read, PUBLISHES)
 
 
-def _awaits_heartbeat(client: Client) -> bool:
+def awaits_heartbeat(client: Client) -> bool:
     # Whether replies of earlier reads do. Another read would need a later heartbeat, and delay them, too.
     return client.sending == machine.SENDING_HELD and client.held_since > 0
 
@@ -39,13 +39,13 @@ class Reads:
         self.config, self.clock, self.log, self.dbs, self.clients = config, clock, log, dbs, clients
         self.scheduler, self.replies, self.batches = scheduler, replies, batches
         self.forwarding, self.admission = forwarding, admission
-        replies.stamp_ms = clock._stamp_ms
+        replies.stamp_ms = clock.stamp_ms
         self.early_beat_at = 0  # when a heartbeat was last sent early, for replies that wait
 
     def read(self, client: Client) -> bool:
         """Execute a read, or defer it behind the client's writes; return False if it has to wait."""
-        if _awaits_heartbeat(client):
-            return self.scheduler.park(client, _WAITS_TURN)
+        if awaits_heartbeat(client):
+            return self.scheduler.park(client, WAITS_TURN)
         what = machine.connection_read(client)
         if not what:
             return False
@@ -61,7 +61,7 @@ class Reads:
                 return self._read_through_log(client)
             return self.admission.admit_deferred_read(client, client.batch, LATE_READ_HOOK)
         if self.admission.admit_read(client):
-            return self.admission._take_costly(client)
+            return self.admission.take_costly(client)
         if reads_expired(self.dbs, client.data, 0, self.clock.master_ms()) or self._is_ahead(client.data):
             return self._read_through_log(client)
         if _publishes_after_tests(client.data):
@@ -83,7 +83,7 @@ class Reads:
         # Answers the read after a log entry that advances the log time.
         if self.batches.is_disk_full(left=LEFT_BY_READS):
             return self.admission.refuse(client, self.batches.disk_error())
-        if self.batches._holds_time() or not self.admission.admit_deferred_read(client, self.batches.open, READ_HOOK):
+        if self.batches.holds_time() or not self.admission.admit_deferred_read(client, self.batches.open, READ_HOOK):
             if op_code(client.data, 0) in DUE_TAKES_LONG:  # `reads_expired` has listed its keys
                 self.scheduler.charge(reply_bound(self.dbs, client.data))
             return False if client.pending else self.admission.wait(client)
@@ -106,7 +106,7 @@ class Reads:
                 return self.admission.refuse(client, self.batches.disk_error())
             return self.admission.wait_for_expiry(client)
         [(pattern, _)] = op_decode(client.data, 0).items
-        with seen_at(self.dbs, self.clock._stamp_ms() if is_replica(self.dbs) else shared.time_ms):
+        with seen_at(self.dbs, self.clock.stamp_ms() if is_replica(self.dbs) else shared.time_ms):
             step = list_step(self.dbs.of(op_database(client.data, 0)), pattern, listing.next)
         self.scheduler.charge(step.work)
         listing.next = step.next

@@ -28,13 +28,13 @@ from .access import Access
 from .admission import LEVEL_AWAITED, LEVEL_PASSED_ON, Admission
 from .blocking import Blocking, may_block
 from .client import (
-    _NEEDS_COPIES,
-    _NEEDS_LEVEL,
-    _NEEDS_LONG_STEP,
-    _NEEDS_OUTCOME,
-    _NEEDS_SCRIPT,
-    _NEEDS_TRIES,
-    _WAITS_REPLIES,
+    NEEDS_COPIES,
+    NEEDS_LEVEL,
+    NEEDS_LONG_STEP,
+    NEEDS_OUTCOME,
+    NEEDS_SCRIPT,
+    NEEDS_TRIES,
+    WAITS_REPLIES,
     Client,
     Clients,
     Scheduler,
@@ -58,7 +58,7 @@ _UNFOLDING = "fpl.multiop", "fpl.session", "debug"  # see WORK_REFUSED
 
 def _looks_up(client: Client) -> bool:
     # Whether a try of the request may have looked up its keys.
-    return bool(client.needs & _NEEDS_OUTCOME) or client.kind == READ and not client.needs
+    return bool(client.needs & NEEDS_OUTCOME) or client.kind == READ and not client.needs
 
 
 class Requests:
@@ -121,7 +121,7 @@ class Requests:
         is_copied = client.kind == WRITE and not client.needs
         size = max(client.consumed, len(client.data) if is_copied else 0)  # RESTORE may unpack to more
         work = WORK_REQUEST + WORK_ARGUMENT * len(client.parser.args) + size + replied
-        work += WORK_HEAVY * bool(client.needs & _NEEDS_LONG_STEP)  # so that it is timed
+        work += WORK_HEAVY * bool(client.needs & NEEDS_LONG_STEP)  # so that it is timed
         self.scheduler.charge(work)
         self.scheduler.heaviest = max(self.scheduler.heaviest, work)
         return work
@@ -186,8 +186,8 @@ class Requests:
         return True
 
     def _needs_of(self, operation: bytes) -> int:
-        needs = _NEEDS_LEVEL * (op_level(operation) > self.log.level_served())
-        return needs | _NEEDS_SCRIPT * op_has(operation, SCRIPTS) | _NEEDS_TRIES * may_block(operation)
+        needs = NEEDS_LEVEL * (op_level(operation) > self.log.level_served())
+        return needs | NEEDS_SCRIPT * op_has(operation, SCRIPTS) | NEEDS_TRIES * may_block(operation)
 
     def _end_input(self, client: Client, last_reply: bytes) -> None:
         # Reads no more requests: the connection ends when all earlier ones are answered.
@@ -198,7 +198,7 @@ class Requests:
 
     # --- the stages. Each returns False if the request has to wait
     def _execute(self, client: Client) -> bool:
-        client.waits = _WAITS_REPLIES
+        client.waits = WAITS_REPLIES
         if client.waiter is None:  # a waiter passes these two before each try
             if client.is_unchecked:
                 self.access.check_again(client)
@@ -206,9 +206,9 @@ class Requests:
                 return False
         if client.kind not in (READ, WRITE, WATCH):
             return self._execute_without_data(client)
-        if client.needs & _NEEDS_TRIES:
+        if client.needs & NEEDS_TRIES:
             return self.blocking.execute(client)  # each try is submitted
-        if client.needs & _NEEDS_OUTCOME:
+        if client.needs & NEEDS_OUTCOME:
             return self._exec_with_select(client)
         return self._submit(client)
 
@@ -225,11 +225,11 @@ class Requests:
         return True
 
     def _submit(self, client: Client) -> bool:
-        if client.needs & _NEEDS_LEVEL and (done := self._check_level(client)) is not None:
+        if client.needs & NEEDS_LEVEL and (done := self._check_level(client)) is not None:
             return done
         if not self._dispatch(client):
             return False
-        if client.kind == WRITE or client.needs & _NEEDS_COPIES:
+        if client.kind == WRITE or client.needs & NEEDS_COPIES:
             client.writes += not machine.connection_quiet(client)  # one with its reply was refused, or has only read
         elif op_has(client.data, PUBLISHES):
             client.writes += 1
@@ -239,7 +239,7 @@ class Requests:
         # Returns None if the request goes on. Each try decides again, since the master may change meanwhile.
         level = op_level(client.data)
         if level <= self.log.level_served():
-            client.needs &= ~_NEEDS_LEVEL  # a level that is reached stays
+            client.needs &= ~NEEDS_LEVEL  # a level that is reached stays
             return None
         verdict = self.admission.admit_level(client, level)
         if verdict == LEVEL_PASSED_ON:
@@ -252,7 +252,7 @@ class Requests:
         return done
 
     def _dispatch(self, client: Client) -> bool:
-        if client.peer and client.stream._number and not self._takes_marked(client):
+        if client.peer and client.stream.number and not self._takes_marked(client):
             return False
         if self.is_stopping:
             return self._refuse_stopping(client)
@@ -261,7 +261,7 @@ class Requests:
         if client.queue.watch_stream and client.kind != WATCH and is_exec(client):
             if not self.transactions.add_recalled(client):
                 return self.transactions.exec_remote(client)
-        clustering = self.admission._clustering
+        clustering = self.admission.clustering
         if self.log.serving():
             if clustering.is_alert() and (error := clustering.outage(client.data)):
                 return self.admission.refuse(client, error)
@@ -270,7 +270,7 @@ class Requests:
             if client.kind == WATCH:
                 error = clustering.refusal(client.data)
                 return self.admission.refuse(client, error) if error else self.transactions.watch(client)
-            is_read = client.kind == READ and (not client.needs & _NEEDS_COPIES or self.admission.lacks_disk(client))
+            is_read = client.kind == READ and (not client.needs & NEEDS_COPIES or self.admission.lacks_disk(client))
             return self.reads.read(client) if is_read else self.admission.admit_write(client)
         if client.kind == READ and self.log.holds_sub_lease() and not clustering.is_alert():
             return self.follower_reads.read(client)
@@ -286,11 +286,11 @@ class Requests:
 
     def _takes_marked(self, client: Client) -> bool:
         # A marked stream belongs to one mastership. It ends in place of an error: its origin will ask the next master.
-        is_current = self.admission.batches.opened <= client.stream._number
+        is_current = self.admission.batches.opened <= client.stream.number
         if not self.is_stopping and (self.log.opening() or self.log.serving() and is_current):
             return True
         if machine.connection_quiet(client):  # else its replies give it a turn
-            client.stream._is_refused = client.sending != machine.SENDING_HELD  # such replies are dropped
+            client.stream.is_refused = client.sending != machine.SENDING_HELD  # such replies are dropped
             self.replies.close(client, MASTER_CHANGED)
         return False
 

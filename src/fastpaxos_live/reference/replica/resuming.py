@@ -14,7 +14,7 @@ from ...spec.operations import PUBLISHES
 from ..commands.request import READ, WATCH
 from . import connection as machine
 from .batch import Batches
-from .client import _KEPT_ECHO, _KEPT_PLAIN, _KEPT_TESTED, _KEPT_WATCH, DUE, TRYING, Client, Stream, _Kept, is_exec
+from .client import DUE, KEPT_ECHO, KEPT_PLAIN, KEPT_TESTED, KEPT_WATCH, TRYING, Client, Kept, Stream, is_exec
 from .forward import Forwarding
 from .replies import CUT_OFF, MASTER_CHANGED
 
@@ -23,12 +23,12 @@ def _is_resumable(client: Client) -> bool:
     # Another replica may answer otherwise, so nothing can follow a part of a reply.
     waiter = client.waiter
     has_part = client.sending == machine.SENDING_CUT or waiter and waiter.state == TRYING and waiter.fruitless
-    return bool(client.stream._number and client.away() and machine.connection_hears(client) and not has_part)
+    return bool(client.stream.number and client.away() and machine.connection_hears(client) and not has_part)
 
 
 def _may_have_published(stream: Stream) -> bool:
-    sent = islice(stream._kept, max(stream.sent - stream.answered, 0))
-    return any(kept.read and kept.kind != _KEPT_ECHO and op_has(kept.read, PUBLISHES) for kept in sent)
+    sent = islice(stream.kept, max(stream.sent - stream.answered, 0))
+    return any(kept.read and kept.kind != KEPT_ECHO and op_has(kept.read, PUBLISHES) for kept in sent)
 
 
 class Resuming:
@@ -44,25 +44,25 @@ class Resuming:
 
     def number_for(self, master: int) -> int:
         """Return the number for requests that begin now, or 0 if their writes can't be marked."""
-        settings = self.log._settings()
+        settings = self.log.given_settings()
         if master == settings.replica:
             return 0
-        if not self.clients._origin:  # the numbers of streams begin anew in each process
-            self.clients._origin = ((settings.seed + self.clock.now) << 8 | settings.replica) & 0xFFFFFFFFFFFFFFFF
-        return self.log._reign_of(master)
+        if not self.clients.origin:  # the numbers of streams begin anew in each process
+            self.clients.origin = ((settings.seed + self.clock.now) << 8 | settings.replica) & 0xFFFFFFFFFFFFFFFF
+        return self.log.reign_of(master)
 
     def keep(self, client: Client, request: bytes) -> None:
         """Keep the client's request, which was just added to its stream."""
-        kind = _KEPT_WATCH if client.kind == WATCH else _KEPT_PLAIN
+        kind = KEPT_WATCH if client.kind == WATCH else KEPT_PLAIN
         if client.queue.watch_stream == client.stream.id and is_exec(client):
-            kind = _KEPT_TESTED
+            kind = KEPT_TESTED
         read = client.data[: op_size(client.data, 0)] if client.kind == READ else b""
-        client.stream._keep(_Kept(request, read, kind, client.database))
+        client.stream.keep(Kept(request, read, kind, client.database))
 
     def on_users(self) -> None:
         """Keep `marks.py` from running reads that the master may refuse now."""
         for client in self.clients.local.values():
-            client.stream._has_new_users = True
+            client.stream.has_new_users = True
 
     def suspend(self, client: Client, lost_link: int) -> bool:
         """End the client's stream, and let the log decide its requests; return False if it can't."""
@@ -73,8 +73,8 @@ class Resuming:
         stream.unanswered, stream.unsent = stream.unanswered + stream.unsent, 0
         stream.outbox.clear()
         stream.is_long &= self.log.has_unfinished_step()  # then it may have ended the master, and would end the next
-        stream._is_undecided, stream._lost_link = True, lost_link
-        stream._lost_number = max(stream._number, self.log._reign_of(lost_link))  # it may have boosted
+        stream.is_undecided, stream.lost_link = True, lost_link
+        stream.lost_number = max(stream.number, self.log.reign_of(lost_link))  # it may have boosted
         self.clients.account(client)
         self.has_undecided, self.seen = True, (0, *self.seen[1:])
         return True
@@ -84,67 +84,67 @@ class Resuming:
         if not self.has_undecided:
             return
         master = self.log.master()
-        number = self.batches.opened if self.log.serving() else self.log._reign_of(master)
+        number = self.batches.opened if self.log.serving() else self.log.reign_of(master)
         if self.seen[1:] != (master, number):
-            self._settled_at = self.clock.now + self.log._settings().lease_us + self.log._settings().beat_us
+            self._settled_at = self.clock.now + self.log.given_settings().lease_us + self.log.given_settings().beat_us
         is_settled = self.clock.now >= self._settled_at
         if self.seen == (self.log.applied(), master, number) and is_settled == self._is_settled:
             return
         self._is_settled = is_settled
         self.has_undecided, self.seen = False, (self.log.applied(), master, number)
         for client in self.clients.by_id():
-            if client.stream._is_undecided and machine.connection_hears(client):
+            if client.stream.is_undecided and machine.connection_hears(client):
                 self._decide(client, master, number)
-                self.has_undecided |= client.stream._is_undecided
+                self.has_undecided |= client.stream.is_undecided
                 self.clients.account(client)
 
     def _decide(self, client: Client, master: int, number: int) -> None:
         stream = client.stream
         self._relay_own(client)
         is_decided = self._is_decided(stream)
-        if not client.away() or stream._replies or is_decided and (stream.is_long or _may_have_published(stream)):
-            self.forwarding._end(client, MASTER_CHANGED)
+        if not client.away() or stream.replies or is_decided and (stream.is_long or _may_have_published(stream)):
+            self.forwarding.end(client, MASTER_CHANGED)
             self.forwarding.replies.resume(client)
         elif not is_decided:
             if self._keeps_its_epoch(stream, master, number):
-                self.forwarding._end(client, CUT_OFF)
-        elif master and (number < self.batches.opened or number <= stream._number and master != stream._lost_link):
+                self.forwarding.end(client, CUT_OFF)
+        elif master and (number < self.batches.opened or number <= stream.number and master != stream.lost_link):
             return  # it is the one that has stepped down
         elif client.waiter is not None:  # its try passes the stages again, since the client may have gone meanwhile
             stream.unanswered, client.waiter.state = 0, DUE
-            stream._release_all()
+            stream.release_all()
             self.forwarding.replies.resume(client)
         elif master:
             self._send_again(client, master)
 
     def _keeps_its_epoch(self, stream: Stream, master: int, number: int) -> bool:
         # Whether no other epoch will come: the stream's master lives, or this epoch's has boosted past its number.
-        if master == stream._lost_link and number == stream._lost_number:
+        if master == stream.lost_link and number == stream.lost_number:
             return True
         is_same_process = (number ^ self.batches.opened) & PROCESS_BITS == 0
-        return self._is_settled and is_same_process and number > stream._number
+        return self._is_settled and is_same_process and number > stream.number
 
     def _is_decided(self, stream: Stream) -> bool:
-        return self.batches.opened > stream._number or stream.answered >= stream.sent
+        return self.batches.opened > stream.number or stream.answered >= stream.sent
 
     def _relay_own(self, client: Client) -> None:
         stream = client.stream
-        while stream.unanswered and (reply := stream._replies[0] if stream._replies else stream.echo()):
-            self.forwarding._take_replies(client, reply, 1, self.log.applied())
+        while stream.unanswered and (reply := stream.replies[0] if stream.replies else stream.echo()):
+            self.forwarding.take_replies(client, reply, 1, self.log.applied())
 
     def _send_again(self, client: Client, master: int) -> None:
-        if client.stream._kept[0].kind == _KEPT_TESTED:
-            self.forwarding._take_replies(client, null_array(client.resp), 1, 0)
+        if client.stream.kept[0].kind == KEPT_TESTED:
+            self.forwarding.take_replies(client, null_array(client.resp), 1, 0)
             self._relay_own(client)
-        rest = client.stream._kept
-        self.forwarding._begin(client, master)
+        rest = client.stream.kept
+        self.forwarding.begin(client, master)
         stream = client.stream
-        stream._number, stream.unsent, stream.progress_at = self.number_for(master), len(rest), self.clock.now
+        stream.number, stream.unsent, stream.progress_at = self.number_for(master), len(rest), self.clock.now
         stream.database = rest[0].database if rest else 0
         for kept in rest:
             stream.outbox += kept.request
-            if stream._number:
-                stream._keep(kept)
+            if stream.number:
+                stream.keep(kept)
         self.forwarding.flush(client)
         self.forwarding.replies.resume(client)
 
@@ -153,5 +153,5 @@ class Resuming:
         stream = client.stream
         if _is_resumable(client):
             self._relay_own(client)
-            if not stream._replies and self._is_decided(stream) and not _may_have_published(stream):
+            if not stream.replies and self._is_decided(stream) and not _may_have_published(stream):
                 stream.unanswered, stream.unsent = 0, stream.unsent + stream.unanswered

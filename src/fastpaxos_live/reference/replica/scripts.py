@@ -30,12 +30,12 @@ from ..store.databases import Databases
 from .admission import Admission
 from .batch import Batches
 from .client import (
-    _NEEDS_COPIES,
-    _NEEDS_LONG_STEP,
-    _NEEDS_SCRIPT,
-    _WAITS_SCRIPTS,
-    _WAITS_TURN,
+    NEEDS_COPIES,
+    NEEDS_LONG_STEP,
+    NEEDS_SCRIPT,
     SCRIPT_HOOK,
+    WAITS_SCRIPTS,
+    WAITS_TURN,
     Client,
     Scheduler,
     is_exec,
@@ -45,9 +45,9 @@ from .connection import DO_RUN, connection_hears, connection_read
 from .long_steps import ANNOUNCED, READY, LongSteps
 from .marks import mark_script, mark_write
 from .reading_scripts import Readers
-from .reads import _awaits_heartbeat
+from .reads import awaits_heartbeat
 from .watched_keys import renew
-from .workspace import Workspace, _Driver
+from .workspace import Driver, Workspace
 
 GATHERING, RUNNING, ENDED, JOINING = range(4)  # the phases. Only the first one lasts beyond a turn
 FIRST_US_MAX = 900  # the first script of a millisecond gets a microsecond below this, which leaves 100 to later ones
@@ -64,25 +64,25 @@ class Scripts:
         self.config, self.clock, self.log, self.dbs, self.scheduler = config, clock, log, dbs, scheduler
         self.batches, self.admission, self.new_workspace = batches, admission, new_workspace
         self.waiting: deque[Client] = deque()  # clients with a script, or a request that needs the copies
-        self.held_back = admission._room.clients  # there a write waits that must not delay those in `waiting`
+        self.held_back = admission.room.clients  # there a write waits that must not delay those in `waiting`
         self.phase = GATHERING
         self.ran = 0  # requests in the open batch
         self.yields = False  # the last ones left no room for the writes, so these get the next batch
         self.workspace: Workspace | None = None
-        self._driver: _Driver | None = None  # answers the commands of `drain_calls`
-        self._long_steps = LongSteps(config, clock, log)
+        self.driver: Driver | None = None  # answers the commands of `drain_calls`
+        self.long_steps = LongSteps(config, clock, log)
         self._readers = Readers()
         self.early_cost = 0  # of the scripts that have run at once in this turn
         self._is_deferred = False  # those have taken a turn from the waiting scripts, which get the next one
         self._epoch = 0  # in which scripts have run last
         self._last_us = 0  # the log time that a request may have seen as TIME, with its microseconds
         self._moved_at = 0  # the master's clock when `_leave_spent_ms` last moved the log time
-        admission.with_scripts, admission._delays_scripts = self.take, self._are_delayed_by
+        admission.with_scripts, admission.delays_scripts = self.take, self._are_delayed_by
 
     # --- requests
     def take(self, client: Client) -> bool | None:
         """Take a write that has a script, or would delay some. Return False if it waits; None for any other write."""
-        if client.needs & (_NEEDS_SCRIPT | _NEEDS_COPIES):
+        if client.needs & (NEEDS_SCRIPT | NEEDS_COPIES):
             return self._read_early(client) or self._admit(client)
         return self._hold_back(client) if self._are_delayed_by(client) else None
 
@@ -106,7 +106,7 @@ class Scripts:
         is_transaction = op_code(write, 0) == OP_MULTIOP and flags & MULTIOP_PLAIN and not op_counts(arg)[0]
         if op_code(write, 0) not in PARTS and not is_transaction or op_has(write, ENDS_SCRIPTS):
             return False
-        return not self.admission._clustering.refusal(write)
+        return not self.admission.clustering.refusal(write)
 
     def _can_show_from(self, first: int) -> bool:
         writes = bytes(self.batches.open.body[first:])
@@ -162,56 +162,56 @@ class Scripts:
             self.workspace.close()
 
     def _admit(self, client: Client) -> bool:
-        admission, batch, is_long = self.admission, self.batches.open, client.needs & _NEEDS_LONG_STEP
+        admission, batch, is_long = self.admission, self.batches.open, client.needs & NEEDS_LONG_STEP
         if self._awaits_memory():
-            return admission._wait_for_memory(client)
+            return admission.wait_for_memory(client)
         if client.pending and client.hooked_bytes > HOOKED_BYTES_MAX:
             return False  # applying a batch can't pause for a client that does not read
-        if is_long and self._long_steps.must_wait():
+        if is_long and self.long_steps.must_wait():
             return admission.wait(client)
-        if admission._lacks_slots(client):
-            return admission._wait_at_ceiling(client)
+        if admission.lacks_slots(client):
+            return admission.wait_at_ceiling(client)
         if self.phase == RUNNING and (self.ran or batch.count):
             if is_long or batch.count and _watches(client) or not self._catch_up():
                 self.phase = ENDED
-        if self.phase == RUNNING and client.needs & _NEEDS_SCRIPT and self._is_spent(self._open().time_ms):
+        if self.phase == RUNNING and client.needs & NEEDS_SCRIPT and self._is_spent(self._open().time_ms):
             self.phase, batch.force = ENDED, True  # applying that entry gives it its next turn
-        if self.phase == RUNNING and is_long and self._long_steps.phase != READY:
+        if self.phase == RUNNING and is_long and self.long_steps.phase != READY:
             self._announce()
         if self.phase == RUNNING:
             if self._run(client):
                 return True
-            if self._long_steps.must_wait():  # behind those that need one, too
+            if self.long_steps.must_wait():  # behind those that need one, too
                 return admission.wait(client)
             if client.new_keys:
-                return admission._wait_at_ceiling(client)
-        if (self.ran or not self._is_drained()) and admission.is_overdue(client):
-            return admission._refuse_overdue(client)
+                return admission.wait_at_ceiling(client)
+        if (self.ran or not self.is_drained()) and admission.is_overdue(client):
+            return admission.refuse_overdue(client)
         if not client.awaits_script:
             client.awaits_script = True
             self.waiting.append(client)
-        return self.scheduler.park(client, _WAITS_SCRIPTS)
+        return self.scheduler.park(client, WAITS_SCRIPTS)
 
     def _announce(self) -> None:
-        self._long_steps.announce()
+        self.long_steps.announce()
         self.phase = ENDED
         # Their origins would time out those that wait for a long step, and could not say that they have done nothing.
         forwarding = self.admission.forwarding
         for table in forwarding.clients.forwarded:
             for _, client in sorted(table.items()):
-                if client.kind != NOTHING and client.needs & _NEEDS_LONG_STEP and connection_hears(client):
+                if client.kind != NOTHING and client.needs & NEEDS_LONG_STEP and connection_hears(client):
                     forwarding.keep_alive(client)
 
     def _hold_back(self, client: Client) -> bool:
-        if not self.ran and not self._is_drained() and self.admission.is_overdue(client):
-            return self.admission._refuse_overdue(client)
-        self.admission._room.join(client)
-        return self.scheduler.park(client, _WAITS_SCRIPTS)
+        if not self.ran and not self.is_drained() and self.admission.is_overdue(client):
+            return self.admission.refuse_overdue(client)
+        self.admission.room.join(client)
+        return self.scheduler.park(client, WAITS_SCRIPTS)
 
     def _awaits_memory(self) -> bool:
         return self.admission.is_over_memory() and not self.admission.is_memory_full()
 
-    def _is_drained(self) -> bool:
+    def is_drained(self) -> bool:
         return self.log.may_propose() and self.log.applied() == self.log.proposed() and not self.log.is_late()
 
     def _catch_up(self) -> bool:
@@ -231,19 +231,19 @@ class Scripts:
         # Returns the reply, or nothing if the request has done nothing, and needs a long step or room for its keys.
         batch, first, before = self.batches.open, len(self.batches.open.body), workspace.memory()
         self._allow(client, workspace, before)
-        workspace.reader_ms = self.clock._stamp_ms() if is_replica(self.dbs) else 0
+        workspace.reader_ms = self.clock.stamp_ms() if is_replica(self.dbs) else 0
         cost, gained = workspace.cost, workspace.begin_peaks()
         reply = workspace.run(client, client.data[: op_size(client.data, 0)], self.admission.is_over_memory())
         client.takes_long |= bool(reply) and workspace.cost >= cost + COST_TIMED
         if not reply:
-            client.needs |= _NEEDS_LONG_STEP
+            client.needs |= NEEDS_LONG_STEP
         elif self.admission.overshoots(before, workspace.memory()):
             reply = ERR_OVERSHOOT
             workspace.undo()
         elif self.admission.lacks_disk_for(bytes(batch.body[first:])):
             reply = self.batches.disk_error()
             workspace.undo()
-        elif self.phase == RUNNING and self.admission._passes_ceiling(client, gained, workspace.peaks()):
+        elif self.phase == RUNNING and self.admission.passes_ceiling(client, gained, workspace.peaks()):
             reply = b""
             workspace.undo()
         if reply[:1] != b"-" or not workspace.has_run_reader():  # after -NOSCRIPT, nothing is known
@@ -265,12 +265,12 @@ class Scripts:
         if not (reply := self._execute(client, workspace)):
             self.phase = ENDED
             if workspace.is_long:  # it has taken its time, so the step ends like any other
-                self._long_steps.note_run()
+                self.long_steps.note_run()
                 batch.force = True
             return False
         self.ran += 1
-        if client.needs & _NEEDS_LONG_STEP:
-            self._long_steps.note_run()
+        if client.needs & NEEDS_LONG_STEP:
+            self.long_steps.note_run()
         self.admission.admitted_at = self.clock.now
         if not batch.count and self._may_read(client) and not workspace.needs_entry():
             self._answer_read(client, reply)
@@ -285,7 +285,7 @@ class Scripts:
         batch.force = True  # also without writes: that the batch is chosen proves that the script saw the last state
         batch.reply_bytes += len(reply)
         client.hooked_bytes += len(reply)
-        if client.peer and client.stream._number:
+        if client.peer and client.stream.number:
             if writes and op_code(data, 0) in PARTS and op_code(data, 0) not in SCRIPTS:
                 mark_write(batch, client, first)  # the origin can make its reply, however long that is
             # Without a mark, a script that only read gets an error there if the master dies after a later write.
@@ -297,22 +297,22 @@ class Scripts:
 
     def _may_read(self, client: Client) -> bool:
         # Whether the lease can cover the reply to this script, if that sees no more than a read would now.
-        if op_code(client.data, 0) != OP_SCRIPT or client.needs & _NEEDS_LONG_STEP or client.marks:
+        if op_code(client.data, 0) != OP_SCRIPT or client.needs & NEEDS_LONG_STEP or client.marks:
             return False
-        return not _awaits_heartbeat(client) and connection_read(client) == DO_RUN
+        return not awaits_heartbeat(client) and connection_read(client) == DO_RUN
 
     def _allow(self, client: Client, workspace: Workspace, memory: int) -> None:
         # Gives the request its budget. Without long steps, one that has no script may cost as much as a logged one.
-        long_steps = self._long_steps
-        workspace.is_long, workspace.may_be_long = client.needs & _NEEDS_LONG_STEP > 0, long_steps.are_possible()
+        long_steps = self.long_steps
+        workspace.is_long, workspace.may_be_long = client.needs & NEEDS_LONG_STEP > 0, long_steps.are_possible()
         if workspace.is_long:
             workspace.cost_max, workspace.time_us_max = long_steps.long_cost_max, long_steps.us_max
         else:
-            least = 0 if workspace.may_be_long or client.needs & _NEEDS_SCRIPT else COST_MAX
+            least = 0 if workspace.may_be_long or client.needs & NEEDS_SCRIPT else COST_MAX
             workspace.cost_max = max(long_steps.cost_max, least)
             workspace.time_us_max = (workspace.cost_max + long_steps.cost_max) // 1000
-        workspace._driver, workspace._bar_slots = self._driver, self.admission._clustering.bar
-        workspace._memory_max = self.admission._memory_allowed(memory)
+        workspace.driver, workspace.bar_slots = self.driver, self.admission.clustering.bar
+        workspace.memory_max = self.admission.memory_allowed(memory)
         workspace.lacks_room = self.admission.lacks_room
 
     # --- the microseconds of TIME
@@ -324,19 +324,19 @@ class Scripts:
         workspace.restart()
 
     def _is_spent(self, time_ms: int) -> bool:
-        return self._last_us >= 1000 * time_ms + 999 and not self.dbs.shared._is_time_held
+        return self._last_us >= 1000 * time_ms + 999 and not self.dbs.shared.is_time_held
 
     def _leave_spent_ms(self) -> None:
         # A master whose clock is behind the entries that it has inherited would let scripts wait until it has caught
         # up. So the log time moves on, no faster than that clock.
-        steady_ms, stamp_ms = self.clock.steady_ms(), self.clock._stamp_ms()
+        steady_ms, stamp_ms = self.clock.steady_ms(), self.clock.stamp_ms()
         if self._moved_at < steady_ms < stamp_ms and self._is_spent(stamp_ms):
             self._moved_at, self.clock.sealed_ms = steady_ms, stamp_ms + 1
 
     def _next_us(self, time_ms: int) -> int:
         # Returns the microseconds for the next request. The first ones vary, since programs use them as a seed, and
         # differ between cells.
-        if self.dbs.shared._is_time_held:
+        if self.dbs.shared.is_time_held:
             return 0
         if self._last_us < 1000 * time_ms:
             drawn = (time_ms ^ self.config["cell_id"]) * _GOLDEN % (1 << 64) >> 32
@@ -356,10 +356,10 @@ class Scripts:
             return True
         if not self._may_join_batch():
             return True
-        if not self._is_drained():
+        if not self.is_drained():
             return self.log.is_late()  # entries that only advance the log time must not delay the scripts, either
         if self._awaits_memory():  # they keep their place, or the writes before them would take the memory each time
-            self.admission._force_entry()
+            self.admission.force_entry()
             return True
         self._is_deferred = self.early_cost > SCRIPTS_COST_MAX
         if self._is_deferred:  # one turn must not hold two whole steps
@@ -372,7 +372,7 @@ class Scripts:
         self.yields = self.ran > 0 and self._leave_no_room()
         if self.ran and self.waiting:  # the others keep their order, and go on when this entry is applied
             batch.force = True
-        is_announced = self._long_steps.phase == ANNOUNCED  # then nothing may come before its run
+        is_announced = self.long_steps.phase == ANNOUNCED  # then nothing may come before its run
         if not is_announced:
             self.scheduler.spent = 0
             self._add_held_writes(run, serve_waiters)
@@ -386,17 +386,17 @@ class Scripts:
     def _add_held_writes(self, run: Callable[[Client], None], serve_waiters: Callable[[], None]) -> None:
         # The scripts behind these writes in their pipelines, and the pops for all pushes, share the batch, too.
         takes_scripts, self.phase = self.phase == RUNNING, JOINING
-        self.admission._room.serve(run)
+        self.admission.room.serve(run)
         if takes_scripts and self.waiting and self.batches.open.count:
             self._run_scripts(run)
             self.phase = JOINING
-            self.admission._room.serve(run)
+            self.admission.room.serve(run)
         if self.batches.open.count:
             serve_waiters()
 
     def _run_scripts(self, run: Callable[[Client], None]) -> None:
         # A client that the batch has no room for stays the first, unless it has had its share.
-        self.phase, self.admission._room.is_behind_scripts = RUNNING, True
+        self.phase, self.admission.room.is_behind_scripts = RUNNING, True
         while self.waiting and self.phase == RUNNING and not self.scheduler.is_busy():
             client = self.waiting[0]
             if client.marks and client.pending and client.batch is self.batches.open:
@@ -404,11 +404,11 @@ class Scripts:
                 break
             ran = self.ran
             run(client)
-            if self.phase == RUNNING or client.waits == _WAITS_TURN:
+            if self.phase == RUNNING or client.waits == WAITS_TURN:
                 self.waiting.popleft().awaits_script = False
             elif self.ran > ran:
                 self.waiting.rotate(-1)
-        self.admission._room.is_behind_scripts = False
+        self.admission.room.is_behind_scripts = False
 
     def release(self) -> None:
         """Let all these clients try again, so that they notice a timeout or another master."""

@@ -57,7 +57,7 @@ class ReplicaState:
         self.log = log = PaxosLog(config, self)
         self.dbs = dbs = Databases(config.get("hash_seed", config["cell_id"]))
         dbs.lone_cost_max = 2 * config.get("step_cost_max", SCRIPT_COST_MAX)
-        clock._is_held = lambda: dbs.shared._is_time_held
+        clock.is_held = lambda: dbs.shared.is_time_held
         self.comparing = Comparing(config, clock, log, dbs)
         self.clients = clients = Clients(config, counts)
         dbs.lone_reply_max = 2 * clients.value_bytes_max
@@ -77,9 +77,9 @@ class ReplicaState:
         transactions = Transactions(clock, log, dbs, scheduler, replies, batches, forwarding, admission)
         self.access = Access(config, clock, log, dbs, clients, scheduler, self.limits)
         self.follower_reads = FollowerReads(config, clock, log, dbs, scheduler, replies, admission)
-        self._eviction = Eviction(admission, self.access)
-        self._eviction.choose(config.get("eviction", 0), 0)
-        self.follower_reads._must_forward = self._eviction.must_forward
+        self.eviction = Eviction(admission, self.access)
+        self.eviction.choose(config.get("eviction", 0), 0)
+        self.follower_reads.must_forward = self.eviction.must_forward
         self.tap = Tap(clock, log, clients, scheduler, batches)
         self.postponing = Postponing(config, clock, log, clients, scheduler, forwarding)
         workspace = partial(Workspace, config, dbs, self.access, self.tap, self.pushes)  # made for the first script
@@ -93,7 +93,7 @@ class ReplicaState:
         dbs.shared.feed.bytes_max = config.get("feed_bytes", FEED_BYTES)
         self._stranding = Stranding(admission, self.blocking, self.pushes)
         self.watchers = Watchers(clock, log, dbs, admission, self.requests)
-        self.pushes._users_revision = lambda: self.access.users.revision
+        self.pushes.users_revision = lambda: self.access.users.revision
         # Callbacks of the log that concern a single part; the others are methods.
         self.gap_value, self.epoch_value = batches.gap_value, batches.epoch_value
         self.show_state, self.hear_state = self.comparing.heartbeat_hash, self.comparing.on_heartbeat
@@ -116,19 +116,19 @@ class ReplicaState:
     def clock(self, boot_us: int, wall_ms: int) -> None:
         self.times.now = max(self.times.now, boot_us)
         self._wall_ms = wall_ms
-        self.times.read_wall(shifted(wall_ms, -self.dbs.shared.offset_ms), self.times._is_used)
+        self.times.read_wall(shifted(wall_ms, -self.dbs.shared.offset_ms), self.times.is_used)
         self.log.clock(self.times.now, self.times.wall)
 
     def turn(self, boot_us: int, wall_ms: int) -> None:
         # The order matters: reads are executed before the clock for their lease check is sampled.
         self.clock(boot_us, wall_ms)
-        self.scripts._long_steps.turn()
+        self.scripts.long_steps.turn()
         self.log.tick()
         self.forwarding.follow()
         self._resuming.turn()
         self.batches.log_lag()
         self.batches.force_expiry()
-        self._eviction.turn()
+        self.eviction.turn()
         self.dbs.tidy()
         self.comparing.scrub()
         self._time_out()
@@ -143,7 +143,7 @@ class ReplicaState:
         self._schedule()
         self.scripts.early_cost = 0
         self.log.end_turn()
-        self.scripts._long_steps.inherit()
+        self.scripts.long_steps.inherit()
         self.limits.evict()
         if self.replies.held:
             self.reads.release()
@@ -156,12 +156,12 @@ class ReplicaState:
 
     def wakeup(self) -> int:
         now = self.times.now
-        if self.scheduler.ready or self.tap.is_due() or self.waiters._wants_turn:
+        if self.scheduler.ready or self.tap.is_due() or self.waiters.wants_turn:
             return now
         at = self.log.wakeup()
         if self.comparing.rests() and at > now:
             at += self.comparing.doze_us()
-        at = min(at, self.timeouts_at, self.watchers.wakeup(), self.scripts._long_steps.wakeup())
+        at = min(at, self.timeouts_at, self.watchers.wakeup(), self.scripts.long_steps.wakeup())
         if self.clients.forwarded_touched or self.forwarding.blocked or self.dbs.is_untidy():
             at = min(at, now + RETRY_US)
         if self.waiters.all:
@@ -177,7 +177,7 @@ class ReplicaState:
         return max(now, at)
 
     def memory_used(self) -> int:
-        data = self.dbs.shared.memory + self.dbs.shared.feed.memory + (self.dbs._uses.memory if self.dbs._uses else 0)
+        data = self.dbs.shared.memory + self.dbs.shared.feed.memory + (self.dbs.uses.memory if self.dbs.uses else 0)
         return data + self.log.memory() + self.clients.bytes + self.forwarding.memory()
 
     def _time_out(self) -> None:
@@ -201,13 +201,13 @@ class ReplicaState:
         # alternate forever; if later, clients that always send more requests would starve them.
         scheduler = self.scheduler
         scheduler.spent = 0
-        if self.waiters._wants_turn:
-            self.waiters._wants_turn = False
-            self.waiters._turns += 1
+        if self.waiters.wants_turn:
+            self.waiters.wants_turn = False
+            self.waiters.turns += 1
         if self.waiters.all:
             self.blocking.turn(self.requests.is_stopping)
         spent = scheduler.spent
-        self.admission._room.serve(self.requests.run)
+        self.admission.room.serve(self.requests.run)
         scheduler.spent = spent  # new writes wait behind that queue, so it has a budget that readers can't use up
         if not scheduler.ahead:
             scheduler.retry_waiting()
@@ -225,7 +225,7 @@ class ReplicaState:
     def _run_ready(self) -> None:
         while self.scheduler.ready and not self.scheduler.is_busy():
             self.requests.run(self.scheduler.pop())
-        self.admission._room.serve(self.requests.run)
+        self.admission.room.serve(self.requests.run)
 
     def _serve_waiters(self) -> None:
         while self.waiters.keys and self.waiters.serve():
@@ -246,7 +246,7 @@ class ReplicaState:
                 self._resuming.on_users()
             if self.dbs.shared.cluster.has_news:
                 self.dbs.shared.cluster.has_news = False
-                self.pushes._note_cluster()
+                self.pushes.note_cluster()
 
     def is_sound(self, value: bytes) -> bool:
         most = self.log.level_supported()
@@ -269,16 +269,16 @@ class ReplicaState:
 
     def on_role(self) -> None:
         if self.dbs.shared.cluster.map:
-            self.pushes._note_cluster()
+            self.pushes.note_cluster()
         if self.log.serving():
             self.elections += 1
-            self.replies.local._searched = 0
-            self.times._is_used, self.times.number = True, self.batches.opened
+            self.replies.local.searched = 0
+            self.times.is_used, self.times.number = True, self.batches.opened
             self.times.pass_log_time()
             self.log.note_master_clock(self.times.ahead_ms())
-            self.pushes._has_new_epoch = True
+            self.pushes.has_new_epoch = True
         else:
             self._clustering.on_deposed()
-            self.forwarding._end_marked()
+            self.forwarding.end_marked()
             self.batches.fail_open(MASTER_CHANGED)
             self.reads.fail_held()

@@ -21,10 +21,10 @@ class Stranding:
         admission = self.admission
         now, wait_us = admission.clock.now, admission.config["wait_master_us"]
         if admission.log.is_caught_up():
-            admission._is_stranded, self.close_at = False, 0
+            admission.is_stranded, self.close_at = False, 0
         elif not self.close_at:
             self.close_at = now + wait_us
         elif now > self.close_at:
-            admission._is_stranded, self.close_at = True, now + wait_us
-            self.blocking._close_all()
-            self.pushes._lose(LOST_BEHIND)
+            admission.is_stranded, self.close_at = True, now + wait_us
+            self.blocking.close_all()
+            self.pushes.lose(LOST_BEHIND)

@@ -41,7 +41,7 @@ from ..store.databases import Databases
 from . import connection as machine
 from .admission import Admission
 from .batch import Batches
-from .client import _NEEDS_OUTCOME, RECALLED, Client, Scheduler, is_malformed, is_reset
+from .client import NEEDS_OUTCOME, RECALLED, Client, Scheduler, is_malformed, is_reset
 from .clock import Clock
 from .forward import FORWARDED_EXEC, Forwarding
 from .replies import Replies
@@ -209,7 +209,7 @@ class Transactions:
         else:
             self._seal(client, bytes(parts), commands)
             if next != client.database:
-                client.queue.next, client.needs = next, _NEEDS_OUTCOME
+                client.queue.next, client.needs = next, NEEDS_OUTCOME
 
     def _seal(self, client: Client, parts: bytes, commands: bytes) -> None:
         # The queue becomes the client's request.

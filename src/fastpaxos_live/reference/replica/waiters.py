@@ -23,7 +23,7 @@ from ...spec.types.blocking import (
     UNBLOCK_TIMEOUT,
 )
 from ...spec.types.sorted_sets import OP_ZADD
-from ..commands.awaited import _claims_after_ms, _longest_idle, _wanted, awaited, offered, servable
+from ..commands.awaited import awaited, claims_after_ms, elements_wanted, longest_idle_in, offered, servable
 from ..commands.ownership import is_elsewhere
 from ..log.paxos import PaxosLog
 from ..store.databases import Databases
@@ -42,7 +42,7 @@ class Waiters:
         self.all: dict[Waiter, None] = {}  # that are in lines, the oldest first
         self.keys: dict[tuple[int, bytes], AwaitedKey] = {}
         self._lines: dict[tuple[AwaitedKey, int, bytes], Line] = {}  # those whose waiters compete
-        self._own_keys = 0  # of these keys, those for which clients of this replica wait
+        self.own_keys = 0  # of these keys, those for which clients of this replica wait
         self.places = 0  # in all lines
         self.blocked = 0  # waiters with `is_blocked`
         self.tick = 0  # counts changes of awaited keys
@@ -53,8 +53,8 @@ class Waiters:
         self.deadlines: list[tuple[int, int, Waiter]] = []  # sorted
         self.told = 0  # the master that knows of these waiters
         self.tell_at = 0  # when to remind that master
-        self._wants_turn = False  # a held reply waits for the next turn
-        self._turns = 0  # counts such turns
+        self.wants_turn = False  # a held reply waits for the next turn
+        self.turns = 0  # counts such turns
 
     # --- coming and going
     def join(self, client: Client, pop: bytes, timeout_ms: int) -> Waiter:
@@ -62,8 +62,8 @@ class Waiters:
         self.serial += 1
         waiter = Waiter(client, self.serial, min(timeout_ms, 1000 * TIMEOUT_S_MAX), client.caching)
         waiter.in_session = op_code(client.data, 0) == OP_SESSION
-        waiter._idle_ms = _claims_after_ms(self.dbs, pop)
-        waiter._wanted = _wanted(self.dbs, pop)
+        waiter.idle_ms = claims_after_ms(self.dbs, pop)
+        waiter.wanted = elements_wanted(self.dbs, pop)
         if not client.peer:
             if not self.all:
                 self.dbs.shared.feed.await_changes(self._on_change)
@@ -74,11 +74,11 @@ class Waiters:
             if key.joined_by != waiter.serial:
                 key.joined_by = waiter.serial
                 line = self._line(key, awaits, group)
-                (line._hints if client.peer else line.waiters)[waiter] = None
+                (line.hints if client.peer else line.waiters)[waiter] = None
                 waiter.lines.append(line)
                 if not client.peer:
-                    self._own_keys += not key._waiters
-                    key._waiters += 1
+                    self.own_keys += not key.waiters
+                    key.waiters += 1
                     client.waiter_bytes += AWAITED_KEY_BYTES + len(name) + len(group)
         self.places += len(waiter.lines)
         return waiter
@@ -99,17 +99,17 @@ class Waiters:
         for line in waiter.lines:
             key = line.key
             if waiter.client.peer:
-                del line._hints[waiter]
+                del line.hints[waiter]
             else:
                 del line.waiters[waiter]
-                key._waiters -= 1
-                self._own_keys -= not key._waiters
+                key.waiters -= 1
+                self.own_keys -= not key.waiters
                 line.woken -= waiter.is_woken
-                if waiter.is_woken and waiter._idle_ms >= 0:  # there may be more idle entries
-                    self._look_again(line, waiter._idle_ms)
+                if waiter.is_woken and waiter.idle_ms >= 0:  # there may be more idle entries
+                    self._look_again(line, waiter.idle_ms)
                 if line.waiters:
                     self._review(line)
-            if line.waiters or line._hints:
+            if line.waiters or line.hints:
                 continue
             del key.lines[line]
             self._lines.pop((key, line.awaits, line.group), None)
@@ -127,8 +127,8 @@ class Waiters:
             self.due_databases = 0
 
     def _look_again(self, line: Line, idle_ms: int) -> None:
-        line._looks_at = 0
-        alike = (one for one in line.waiters if 0 <= one._idle_ms <= idle_ms and one.state == PARKED and one.deadline)
+        line.looks_at = 0
+        alike = (one for one in line.waiters if 0 <= one.idle_ms <= idle_ms and one.state == PARKED and one.deadline)
         if next_one := next(alike, None):
             self._drop_deadline(next_one)
             self._set_deadline(next_one, self.clock.now)
@@ -156,10 +156,10 @@ class Waiters:
             self.due[line.key] = None
 
     def _add_deadline(self, waiter: Waiter) -> None:
-        if waiter._asks_at <= self.clock.now:
-            waiter._asks_at = self.clock.now + SESSION_TRY_US if waiter.in_session else INSTANCE_MAX
-        looks_at = self.clock.now + IDLE_LOOK_US if waiter._idle_ms >= 0 else INSTANCE_MAX
-        if (deadline := min(waiter.ends_at, waiter._asks_at, looks_at)) < INSTANCE_MAX:
+        if waiter.asks_at <= self.clock.now:
+            waiter.asks_at = self.clock.now + SESSION_TRY_US if waiter.in_session else INSTANCE_MAX
+        looks_at = self.clock.now + IDLE_LOOK_US if waiter.idle_ms >= 0 else INSTANCE_MAX
+        if (deadline := min(waiter.ends_at, waiter.asks_at, looks_at)) < INSTANCE_MAX:
             self._set_deadline(waiter, deadline)
 
     def _set_deadline(self, waiter: Waiter, deadline: int) -> None:
@@ -197,11 +197,11 @@ class Waiters:
                         continue
                     last = part
                     key.offered += count
-                    key._coming, key._coming_in = self._coming(key) + count, self.log.proposed() + 1
+                    key.coming, key.coming_in = self.coming(key) + count, self.log.proposed() + 1
                     self.due[key] = None
 
-    def _coming(self, key: AwaitedKey) -> int:
-        return key._coming if self.log.applied() < key._coming_in else 0
+    def coming(self, key: AwaitedKey) -> int:
+        return key._coming if self.log.applied() < key.coming_in else 0
 
     # --- waking
     def serve(self) -> bool:
@@ -241,7 +241,7 @@ class Waiters:
             if not count:
                 line.empty_at = key.changed_at
             wanted += max(count - line.woken, 0)
-        woken, first_hint = 0, next((hint.serial for hint in line._hints), INSTANCE_MAX)
+        woken, first_hint = 0, next((hint.serial for hint in line.hints), INSTANCE_MAX)
         for waiter in line.waiters:
             if woken == wanted or woken >= wanted - offers and waiter.serial > first_hint:
                 break  # a guess must not overtake the waiters of other replicas
@@ -271,7 +271,7 @@ class Waiters:
             waiter = self.deadlines[0][2]
             self._drop_deadline(waiter)
             if self.clock.now < waiter.ends_at:
-                if self.clock.now >= waiter._asks_at or self._can_claim(waiter):
+                if self.clock.now >= waiter.asks_at or self._can_claim(waiter):
                     self.wake(waiter)
                 self._add_deadline(waiter)
                 continue
@@ -281,12 +281,12 @@ class Waiters:
     def _can_claim(self, waiter: Waiter) -> bool:
         # By this replica's state and clock. A line has one look for all its waiters, and wakes one of them after it.
         for line in waiter.lines if waiter.state == PARKED and self.log.master() else ():
-            if self.clock.now >= line._looks_at and not self.scheduler.is_busy():
-                line._oldest_ms, count = _longest_idle(self.dbs.of(line.key.database), line.key.name, line.group)
-                line._looks_at = self.clock.now + IDLE_LOOK_US + IDLE_LOOK_EACH_US * count
+            if self.clock.now >= line.looks_at and not self.scheduler.is_busy():
+                line.oldest_ms, count = longest_idle_in(self.dbs.of(line.key.database), line.key.name, line.group)
+                line.looks_at = self.clock.now + IDLE_LOOK_US + IDLE_LOOK_EACH_US * count
                 self.scheduler.charge(count)
-            if line._oldest_ms <= max(self.clock.wall, self.clock.time_ms) - waiter._idle_ms:
-                line._oldest_ms = INTEGER_MAX
+            if line.oldest_ms <= max(self.clock.wall, self.clock.time_ms) - waiter.idle_ms:
+                line.oldest_ms = INTEGER_MAX
                 return True
         return False
 

@@ -23,7 +23,7 @@ from ...codec.refusals import limit_of
 from ...codec.reply import OK, integer
 from ...codec.times import shifted
 from ...interfaces import Tapped
-from ...scripts.interface import _EXCESS_OF_MEMORY, _EXCESS_OF_TIME, _EXCESS_OF_WRITES, _NO_EXCESS, EXCESS_OF_ROOM
+from ...scripts.interface import EXCESS_OF_MEMORY, EXCESS_OF_ROOM, EXCESS_OF_TIME, EXCESS_OF_WRITES, NO_EXCESS
 from ...spec import errors
 from ...spec import operations as spec
 from ...spec.commands import COMMANDS as ROWS
@@ -31,7 +31,7 @@ from ...spec.errors import ERR_MEMORY
 from ...spec.formats import FAULT_SUM
 from ...spec.limits import BATCH_REPLIES_MAX, GROWN_MEANWHILE, HUGE_SCRIPTED_COPIES, INSTANCE_MAX, SCRIPTED
 from ..commands.apply import reads_expired, run
-from ..commands.cost import _cost_ahead, _cost_behind
+from ..commands.cost import cost_ahead, cost_behind
 from ..commands.dispatch import COMMANDS, encode
 from ..commands.follow import seen_at
 from ..commands.request import CALL, READ, REPLY, SELECT, WRITE, Encoded
@@ -44,7 +44,7 @@ from .local import time_reply
 from .pushes import Pushes
 from .tap import Tap
 
-_Driver = Callable[[list[bytes], int, int], bytes]  # see `interfaces.ReplicaDriver.answer_scripts`
+Driver = Callable[[list[bytes], int, int], bytes]  # see `interfaces.ReplicaDriver.answer_scripts`
 
 
 class Workspace:
@@ -63,10 +63,10 @@ class Workspace:
         self.time_ms = self.cost = 0  # of the batch; `cost` is that of its requests that have ended
         self.resp, self.database, self.is_memory_full, self.is_exceeded = 2, 0, False, False
         self._spent = self._first = self._count = 0  # of the request: its cost, and where its writes begin
-        self.cost_max, self.time_us_max, self._memory_max = spec.SCRIPT_COST_MAX, 0, INSTANCE_MAX  # its limits
+        self.cost_max, self.time_us_max, self.memory_max = spec.SCRIPT_COST_MAX, 0, INSTANCE_MAX  # its limits
         self.is_long = self.may_be_long = self.may_undo = False
         self._caught: set[int] = set()  # the limits that have refused commands of the request
-        self.excess, self._look_at = _NO_EXCESS, spec.COST_LOOK
+        self.excess, self._look_at = NO_EXCESS, spec.COST_LOOK
         self._selected, self._is_read_only, self._may_grow = 0, False, False  # of the script
         self.reader_ms = 0  # the time that the request sees while it may only read (commands/follow.py), or 0
         self.is_open = False
@@ -77,8 +77,8 @@ class Workspace:
         self._log_ms = 0  # the log time
         self._us: int | None = None  # the microseconds of the request's TIME, once it has asked
         self.next_us: Callable[[int], int] = lambda time_ms: 0  # see `Scripts._next_us`
-        self._driver: _Driver | None = None
-        self._bar_slots: Callable[[bytes], bytes] = lambda operation: b""  # see `Clustering.bar`
+        self._driver: Driver | None = None
+        self.bar_slots: Callable[[bytes], bytes] = lambda operation: b""  # see `Clustering.bar`
         self.lacks_room: Callable[[int, int], bool] = lambda size, copies: False  # see `Admission.lacks_room`
 
     def open(self, batch: Batch, time_ms: int, base: int = 0) -> None:
@@ -122,7 +122,7 @@ class Workspace:
         self._has_tried_write = False
         self._has_met_due = self.reader_ms > 0 and 0 < self._dbs.next_deadline <= self.time_ms
         if self.is_long:  # a short request rarely needs the clock
-            self._is_late()
+            self.is_late()
         if op_code(operation, 0) == spec.OP_SCRIPT:
             reply = self._runner.run_words([word for word, _ in op_decode(operation, 0).items])
         else:
@@ -142,7 +142,7 @@ class Workspace:
 
         Like any batch, it may begin to change some long values in place.
         """
-        changed = min(self._scratch._changes._total, max(BATCH_REPLIES_MAX, self._access.clients.value_bytes_max))
+        changed = min(self._scratch.changes.total, max(BATCH_REPLIES_MAX, self._access.clients.value_bytes_max))
         return spec.SCRIPTS_COST_MAX + ((spec.COST_FREED_KIB + spec.COST_READ_KIB + spec.COST_KEPT_KIB) * changed >> 10)
 
     def catch_up(self) -> bool:
@@ -151,7 +151,7 @@ class Workspace:
         before = shared.time_ms, copied.hits, copied.misses
         shared.time_ms, self.cost_max, self._look_at = self.time_ms, self.budget() - self.cost, INSTANCE_MAX
         is_done = all(
-            all(map(self.charge, self._scratch._copy_keys(write))) and self.on_copies(write, 2) is not None
+            all(map(self.charge, self._scratch.copy_keys(write))) and self.on_copies(write, 2) is not None
             for write in self._writes_from(self.shown))
         shared.time_ms, copied.hits, copied.misses = before
         self._settle()
@@ -201,7 +201,7 @@ class Workspace:
         shared.time_ms = log_time
 
     # --- for the runner
-    def _is_late(self) -> bool:
+    def is_late(self) -> bool:
         # The peers wait in real time. But where lateness is a refusal, a busy machine must not count against a request.
         clock = self._wall if self.is_long or self.may_be_long else self._clock
         if clock is None:
@@ -210,19 +210,19 @@ class Workspace:
         self._deadline = self._deadline or now + self.time_us_max / 1e6
         return now > self._deadline
 
-    def _restart_clock(self) -> None:
+    def restart_clock(self) -> None:
         self._deadline = 0.0
 
     def charge(self, cost: int) -> bool:
         self._spent += cost
         if self._spent > self.cost_max:
-            self._exceed(_EXCESS_OF_TIME)
+            self._exceed(EXCESS_OF_TIME)
         elif self._spent >= self._look_at:
             self._look_at = self._spent + spec.COST_LOOK
-            if self._scratch.memory() + self._scratch._copied > self._memory_max + self._meanwhile_bytes:
-                self._exceed(_EXCESS_OF_MEMORY)
-            elif self._is_late():
-                self._exceed(_EXCESS_OF_TIME)
+            if self._scratch.memory() + self._scratch.copied > self.memory_max + self._meanwhile_bytes:
+                self._exceed(EXCESS_OF_MEMORY)
+            elif self.is_late():
+                self._exceed(EXCESS_OF_TIME)
         return not self.is_exceeded
 
     def _exceed(self, excess: int) -> None:
@@ -253,7 +253,7 @@ class Workspace:
         if len(self._batch.body) > self.shown:
             self._writes_cost += self._spent
         self.cost, self.shown = self.cost + self._spent, len(self._batch.body)
-        self._spent, self.is_exceeded, self.excess, self._look_at = 0, False, _NO_EXCESS, spec.COST_LOOK
+        self._spent, self.is_exceeded, self.excess, self._look_at = 0, False, NO_EXCESS, spec.COST_LOOK
 
     def execute(self, operation: bytes, resp: int) -> bytes | None:
         opcode = op_code(operation, 0)
@@ -274,15 +274,15 @@ class Workspace:
             return errors.ERR_REPLICA
         if opcode in spec.ON_ALL_KEYS:
             return self._runner.list_keys(operation, resp)
-        if not self.is_exceeded and is_read(opcode) and self._scratch._is_untouched(operation):
+        if not self.is_exceeded and is_read(opcode) and self._scratch.is_untouched(operation):
             return self._metered(self._dbs, operation, resp)
         if not is_read(opcode) or opcode in spec.PUBLISHES:
             written = len(self._batch.body) - self._first + op_size(operation, 0)
             if written > parts_bytes_max(self._access.clients.value_bytes_max) or is_oversized(operation):
-                self._exceed(_EXCESS_OF_WRITES)
+                self._exceed(EXCESS_OF_WRITES)
             elif opcode in spec.NEEDS_MEMORY and self.lacks_room(written, HUGE_SCRIPTED_COPIES):
                 self._exceed(EXCESS_OF_ROOM)
-        if self.is_exceeded or not all(map(self.charge, self._scratch._copy_keys(operation))):
+        if self.is_exceeded or not all(map(self.charge, self._scratch.copy_keys(operation))):
             return None
         reply = self.on_copies(operation, resp)
         if reply is not None and opcode in spec.PUBLISHES:  # as a part of a write, it is sent when that is applied
@@ -319,10 +319,10 @@ class Workspace:
 
     def _metered(self, all: Databases, operation: bytes, resp: int) -> bytes | None:
         opcode = op_code(operation, 0)
-        if not self.charge(_cost_ahead(all, operation, self._scratch._changes)):
+        if not self.charge(cost_ahead(all, operation, self._scratch.changes)):
             return None
         # A command on many members says so before it begins. If the budget is too small for them, it is exceeded now.
-        all.afforded, all._cost, all._cost_max = [0, 0], 0, self.cost_max - self._spent + 1
+        all.afforded, all.cost, all.cost_max = [0, 0], 0, self.cost_max - self._spent + 1
         output = bytearray()
         if self.reader_ms and is_read(opcode):
             with seen_at(all, self.reader_ms), seen_at(self._dbs, self.reader_ms):
@@ -333,8 +333,8 @@ class Workspace:
             reply = bytes(output)
         else:
             reply = self._scratch.run(operation, resp)
-        all._cost_max = 0
-        return reply if self.charge(_cost_behind(opcode, all._cost, len(reply))) else None
+        all.cost_max = 0
+        return reply if self.charge(cost_behind(opcode, all.cost, len(reply))) else None
 
     def origin(self, database: int) -> int:
         return self._scratch.origins[database]
@@ -395,15 +395,15 @@ class Workspace:
             self._us = self.next_us(self.time_ms)
         return time_reply(1000 * shifted(self.reader_ms or self.time_ms, self._dbs.shared.offset_ms) + self._us)
 
-    def _ask_driver(self, driver: _Driver, args: list[bytes], resp: int) -> bytes | None:
+    def _ask_driver(self, driver: Driver, args: list[bytes], resp: int) -> bytes | None:
         # The meter knows little of the time that this takes, so the clock is asked each time.
         if self._tap.shows_all:
             self._tap.shown.append(Tapped(SCRIPTED, 0, self._selected, False, b"", list(args)))
         reply = driver(list(args), resp, self._client.login)
         self._client.counts.request(args[0].lower().decode(), reply.startswith(b"-"), False)
         self.note_error(reply)
-        if self._is_late():
-            self._exceed(_EXCESS_OF_TIME)
+        if self.is_late():
+            self._exceed(EXCESS_OF_TIME)
         return reply if self.charge(spec.COST_ANSWER + spec.COST_ANSWER_BYTE * len(reply)) else None
 
     def _encode(self, args: list[bytes], resp: int) -> Encoded:
@@ -431,7 +431,7 @@ class Workspace:
             return errors.ERR_SCRIPT_BARRED
         if kind < REPLY and op_level(data, 0) > self._dbs.level:
             return errors.ERR_LEVEL
-        if kind < REPLY and (error := self._bar_slots(data)):
+        if kind < REPLY and (error := self.bar_slots(data)):
             return error
         if self._is_read_only and (kind == WRITE or kind == READ and op_code(data, 0) in spec.PUBLISHES):
             return errors.ERR_SCRIPT_WRITE

@@ -111,7 +111,7 @@ class Collection:
         self._digests = [0, 0]  # only if large: the sum for each tree
         self._checks: Counter[int] = Counter()  # only if large: how many records have each digest
         if large or kind == TYPE_STREAM:
-            self._enlarge()
+            self.enlarge()
 
     # All types
 
@@ -121,7 +121,7 @@ class Collection:
         return len(self._trees[TREE_MAIN])
 
     @property
-    def _extra_records(self) -> int:
+    def extra_records(self) -> int:
         # Those that are no members: of a stream's groups, or of the deadlines of a hash.
         return 0 if self.type == TYPE_ZSET else len(self._trees[TREE_EXTRA])
 
@@ -132,7 +132,7 @@ class Collection:
 
     def bytes_of(self, first: int, end: int) -> int:
         """Return the bytes of the members and values in a range."""
-        if end - first == self.count and not self._extra_records:
+        if end - first == self.count and not self.extra_records:
             return self._bytes
         return self.ordered_bytes(TREE_MAIN, first, end)
 
@@ -379,9 +379,9 @@ class Collection:
             self.count > _members_max(self.layout)
             or PACKED_HEAD_BYTES + self.count * _PACKED_EXTRA[self.type] + self._bytes > PACKED_BYTES_MAX
         ):
-            self._enlarge()
+            self.enlarge()
 
-    def _enlarge(self) -> None:
+    def enlarge(self) -> None:
         records = self._trees[TREE_MAIN]
         self.layout = LAYOUT_LARGE
         self._sizes = Counter(map(_size, records))
@@ -432,7 +432,7 @@ def value_memory(value: bytes) -> int:
     return base + leaves + leaves // COLL_MEMORY_SHARE
 
 
-def _value_stored(value: bytes) -> int:
+def value_stored(value: bytes) -> int:
     """Return the bytes that the members of a large collection with this head take in a snapshot, as one piece."""
     _, _, _, main, extra, size, _ = _LARGE_HEAD.unpack_from(value)
     records: int = size + RAW_BYTES * (main + extra)  # a sorted set's second tree counts for its scores

@@ -40,7 +40,7 @@ from .uses import Uses
 
 _MASK = (1 << 64) - 1
 _CLUSTER = packing(ClusterRecord)
-_POSITION_KEY = b"position"  # of FPL.FOLLOW, beside the table of users
+POSITION_KEY = b"position"  # of FPL.FOLLOW, beside the table of users
 
 
 class Databases:
@@ -54,11 +54,11 @@ class Databases:
         self.shared = Shared()
         self.level = 1  # whose rules apply to the operations (spec/levels.py)
         self.afforded = [0, 0]  # members that writes, and reads, have visited since a MultiOp began
-        self._cost = 0  # of the members that were afforded since the meter last reset this
+        self.cost = 0  # of the members that were afforded since the meter last reset this
         self.is_lone_read = False  # the present operation is a read by itself, so no other replica must get its result
         self.lone_cost_max = 0  # up to which that may exceed the limits of other commands
         self.lone_reply_max = 0  # bytes of values that it may return, if that is more than REPLY_BYTES_MAX
-        self._cost_max = 0  # up to which the meter lets the present command go on; 0: there is no meter
+        self.cost_max = 0  # up to which the meter lets the present command go on; 0: there is no meter
         self.handled = 0  # bytes of stored values that applied writes have read or made (`note_work`)
         self.searched = 0  # work of the last BITPOS, LPOS or SINTERCARD, in bytes
         self.changed: deque[int] = deque(maxlen=CHANGED_KEYS)  # hashes of keys whose long values changed in place
@@ -66,7 +66,7 @@ class Databases:
         self.has_new_users = False  # a write has replaced their table since the replica read it
         self.publish: Callable[[bytes, bytes, int], int] | None = None  # sends a message; None: another replica does
         self.beneath: Callable[[int, bytes], Store | None] | None = None  # see `Scratch.store_with`
-        self._uses: Uses | None = None  # while the policy of eviction needs them
+        self.uses: Uses | None = None  # while the policy of eviction needs them
         self._seed = seed
         self._stores: dict[int, Store] = {}
 
@@ -104,7 +104,7 @@ class Databases:
     @property
     def next_deadline(self) -> int:
         """The earliest deadline of a key or a field, or 0 without one."""
-        deadlines = (ms for store in self._stores.values() for ms in (store.next_deadline, store._next_field))
+        deadlines = (ms for store in self._stores.values() for ms in (store.next_deadline, store.next_field))
         return min(filter(None, deadlines), default=0)
 
     @property
@@ -155,7 +155,7 @@ class Databases:
                 self.shared.stamp += STAMPS_LOST + skipped
             self.shared.epoch = epoch
             if self.shared.cluster.map:  # it may have given slots away since
-                self._store_record(Record(record.steps + 1, 0, record.epoch, PHASE_SWEEPING, 1))
+                self.store_record(Record(record.steps + 1, 0, record.epoch, PHASE_SWEEPING, 1))
             self.end_history()  # its cursors may stand for changes that are lost
 
     def end_history(self) -> None:
@@ -172,10 +172,10 @@ class Databases:
             self.of(USERS_AT).delete(LAG_KEY)
         self.shared.lag_ms = lag_ms
 
-    def _note_position(self) -> None:
-        self.shared._is_time_held = self.of(USERS_AT).peek(_POSITION_KEY) is not None
+    def note_position(self) -> None:
+        self.shared.is_time_held = self.of(USERS_AT).peek(POSITION_KEY) is not None
 
-    def _store_record(self, record: Record) -> None:
+    def store_record(self, record: Record) -> None:
         self.of(USERS_AT).put(RECORD_KEY, _CLUSTER.pack(*record), 0)
         self.shared.cluster.record, self.shared.cluster.has_news = record, True
 
@@ -227,17 +227,17 @@ class Databases:
             left = store.remove_expired(*left)
         return hidden
 
-    def _expire_fields(self) -> None:
+    def expire_fields(self) -> None:
         # Ends a log entry: removes the first hidden fields. That takes versions, so it must not come before the
         # operations, which the master may have run on its copies.
-        fields = most = REMOVED_FIELDS + self.shared._timed_fields
-        room, self.shared._timed_fields = REMOVED_BYTES, 0
+        fields = most = REMOVED_FIELDS + self.shared.timed_fields
+        room, self.shared.timed_fields = REMOVED_BYTES, 0
         time_ms, self.shared.time_ms = self.shared.time_ms, self.shared.cluster.removable_ms(self.shared.time_ms)
-        for _, store in self._used() if any(store._by_field for store in self._stores.values()) else ():
-            fields, room = store._remove_expired_fields(fields, room)
+        for _, store in self._used() if any(store.by_field for store in self._stores.values()) else ():
+            fields, room = store.remove_expired_fields(fields, room)
         self.shared.time_ms = time_ms
         for _, store in self._used() if self.shared.cluster.holds_expired() else ():
-            fields, room = store._remove_own_fields(fields, room)
+            fields, room = store.remove_own_fields(fields, room)
         self.handled += HANDLED_CHANGE * (most - fields)
 
     def is_untidy(self) -> bool:
@@ -271,14 +271,14 @@ class Databases:
         self.shared.snapshot = Snapshot(b"", entries, self.shared.memory, searched)
         return True
 
-    def _is_copying(self) -> bool:
+    def is_copying(self) -> bool:
         """Return whether the snapshot in progress is that of an export."""
         return self.shared.cluster.export is not None and self.shared.cluster.export.is_copying
 
-    def _has_due_fields(self, time_ms: int) -> bool:
-        return any(0 < store._next_field <= time_ms for store in self._stores.values())
+    def has_due_fields(self, time_ms: int) -> bool:
+        return any(0 < store.next_field <= time_ms for store in self._stores.values())
 
-    def _frees_soon(self) -> bool:
+    def frees_soon(self) -> bool:
         """Return whether there are expired keys or fields that the next log entries remove."""
         return 0 < self.next_deadline <= self.shared.cluster.removable_ms(self.shared.time_ms)
 
@@ -286,17 +286,17 @@ class Databases:
         """See `Snapshot.step`. A snapshot that meets memory corruption is abandoned."""
         assert self.shared.snapshot is not None
         step = self.shared.snapshot.step()
-        self.shared.garbage += self.shared.snapshot._release_slots(is_over=False)
+        self.shared.garbage += self.shared.snapshot.release_slots(is_over=False)
         return Step(SNAPSHOT_GIVEN_UP) if self.shared.fault else step
 
     def kept_percent(self, allowed: int = INSTANCE_MAX) -> int:
         """See `Snapshot.kept_percent`; 0 without a snapshot."""
-        return 0 if self.shared.snapshot is None or self._is_copying() else self.shared.snapshot.kept_percent(allowed)
+        return 0 if self.shared.snapshot is None or self.is_copying() else self.shared.snapshot.kept_percent(allowed)
 
     def end_snapshot(self) -> None:
         """End the snapshot, complete or not."""
         if self.shared.snapshot is not None:
-            self.shared.garbage += self.shared.snapshot._release_slots(is_over=True)
+            self.shared.garbage += self.shared.snapshot.release_slots(is_over=True)
         self.shared.snapshot = None
 
     def load(self, section: int, version: int, database: int, count: int, chunk: bytes) -> bool:
@@ -306,7 +306,7 @@ class Databases:
                 self._load_state(chunk)
             elif section == SECTION_ENTRIES and database < STORES_MAX:
                 self.of(database).load(chunk, count, version)
-                self._note_position()
+                self.note_position()
                 if database == USERS_AT:
                     self._read_cluster()
                     self.shared.offset_ms = offset_decode(self.of(USERS_AT).string(OFFSET_KEY))

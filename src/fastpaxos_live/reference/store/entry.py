@@ -10,7 +10,7 @@ from ...spec.collections import TREE_EXTRA, TYPE_NONE, TYPE_STREAM, TYPE_STRING
 from ...spec.formats import ENTRY_BYTES, FORM_COLLECTION
 from ...spec.limits import BLOCK_HEAD, BLOCK_STEP, CHECKED_BYTES, ENTRY_FIELD, ENTRY_HEAD, ENTRY_LARGE, ENTRY_SIZE_MAX
 from ...spec.operations import EDITED_BYTES, PIECE_BYTES
-from .collection import Collection, _value_stored, value_memory
+from .collection import Collection, value_memory, value_stored
 
 _ZERO_PIECE_HASH = xxh3_64_intdigest(bytes(PIECE_BYTES))
 
@@ -127,9 +127,9 @@ def trees_memory(entry: Entry) -> int:
     return value_memory(entry.value) if entry.trees else 0
 
 
-def _entry_stored(key: bytes, entry: Entry) -> int:
+def entry_stored(key: bytes, entry: Entry) -> int:
     """Return the bytes that the entry takes in a snapshot."""
-    return ENTRY_BYTES + len(key) + len(entry.value) + (_value_stored(entry.value) if entry.trees else 0)
+    return ENTRY_BYTES + len(key) + len(entry.value) + (value_stored(entry.value) if entry.trees else 0)
 
 
 class Fault(NamedTuple):

@@ -45,7 +45,7 @@ class Deadlines:
         """Return the earliest item, or None."""
         return self._marks[0] if self._marks else None
 
-    def _at(self, rank: int) -> Expiry:
+    def at(self, rank: int) -> Expiry:
         return self._marks[rank]
 
     def count(self, time_ms: int) -> int:

@@ -65,7 +65,7 @@ def set_deadline(c: Collection, field: bytes, deadline: int) -> None:
         c.ordered_delete(TREE_EXTRA, _time(before) + field)
     if deadline:
         if c.is_packed:
-            c._enlarge()
+            c.enlarge()
         c.ordered_put(TREE_EXTRA, _time(deadline) + field, b"")
         c.ordered_put(TREE_EXTRA, _by_name(field), _time(deadline))
     elif before:

@@ -17,7 +17,7 @@ def raw_records(c: Collection) -> Iterator[tuple[int, bytes, bytes]]:
     """Yield tree, key and value for each record of a collection. In a sorted set the value is the score."""
     for member, value, score in c.walk():
         yield TREE_MAIN, member, _SCORE.pack(score) if c.type == TYPE_ZSET else value
-    for member, value, _ in c.ordered_walk(TREE_EXTRA) if c._extra_records else ():
+    for member, value, _ in c.ordered_walk(TREE_EXTRA) if c.extra_records else ():
         yield TREE_EXTRA, member, value
 
 
@@ -38,7 +38,7 @@ def _add_raw(c: Collection, tree: int, key: bytes, value: bytes) -> bool:
     return c.put(key, value)
 
 
-def _add_piece(c: Collection, piece: StoredEntry) -> bool:
+def add_piece(c: Collection, piece: StoredEntry) -> bool:
     # Returns whether its records fill it, and are valid and new.
     try:
         return all(_add_raw(c, *record) for record in records_of(piece))
@@ -70,7 +70,7 @@ class Loading:
             raise ValueError("a collection has a wrong type")
         self._begun = c if entry.is_piece else None
         if entry.is_piece:
-            if not _add_piece(c, entry):
+            if not add_piece(c, entry):
                 raise ValueError("a collection has an invalid member")
             return None
         if c.value() != value or not (c.count or kind == TYPE_STREAM):

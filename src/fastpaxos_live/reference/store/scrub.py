@@ -8,7 +8,7 @@ from typing import NamedTuple
 
 from ...spec.limits import SCRUB_BYTES, SCRUB_SLOTS, STORES_MAX
 from .databases import Databases
-from .store import _ALL_KEYS, Store, scan
+from .store import ALL_KEYS, Store, scan
 
 FACT_BITS = 40  # of deadlines and versions, in which tests change one
 
@@ -36,7 +36,7 @@ class Scrubber:
         database, first, checked, position = self._place
         store = self._all.of(database)
         time_ms, self._all.shared.time_ms = self._all.shared.time_ms, 0  # include expired keys that are not removed yet
-        next_, keys = scan(store, first, SCRUB_SLOTS, 1 << 64, SCRUB_SLOTS, _ALL_KEYS)
+        next_, keys = scan(store, first, SCRUB_SLOTS, 1 << 64, SCRUB_SLOTS, ALL_KEYS)
         self._all.shared.time_ms = time_ms
         size = len(keys) // (2 * SCRUB_SLOTS) * SCRUB_BYTES  # many have equal hashes: each step finds all of them
         end = size + SCRUB_BYTES

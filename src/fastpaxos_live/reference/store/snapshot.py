@@ -75,7 +75,7 @@ class Part:
         self._blame = blame
         self._stamp = stamp
 
-    def _narrow(self, keys: list[bytes]) -> None:
+    def narrow(self, keys: list[bytes]) -> None:
         self.left, self._sum = len(keys), sum(entry_sum(self._entries[key]) for key in keys) % (1 << 64)
 
     def now(self, key: bytes) -> Entry:
@@ -110,7 +110,7 @@ class Snapshot:
         self._rest = deque(sorted(entries))
         self._databases = deque(sorted({*searched, *(taken.place.database for taken in self._rest)}))  # unfinished
         self._records: Iterator[tuple[int, bytes, bytes]] | None = None  # left of the first one, once it is begun
-        self._old = {taken.place for taken in self._rest}  # entries that have not changed since
+        self.old = {taken.place for taken in self._rest}  # entries that have not changed since
         self._borrowed: set[Place] = set()  # large entries whose values have not, unlike their deadlines
         self._kept: dict[Place, int] = {}  # bytes that count for entries that have changed and are still to be written
         self._kept_bytes = 0  # their sum, and the memory of cleared stores
@@ -119,9 +119,9 @@ class Snapshot:
 
     def touch(self, place: Place, size: int, *, value_stays: bool = False) -> None:
         """Note that an entry changes that had that many bytes. A large value that stays needs no memory."""
-        if place not in self._old and place not in self._borrowed:
+        if place not in self.old and place not in self._borrowed:
             return
-        self._old.discard(place)
+        self.old.discard(place)
         if value_stays and size >= ENTRY_LARGE:
             self._borrowed.add(place)
             size = 0
@@ -138,12 +138,12 @@ class Snapshot:
     def _is_unfinished(self, part: Part) -> bool:
         return part.left > 0 or bool(self._rest) and self._rest[0].part is part
 
-    def _holds_slots(self, part: Part, slots: int) -> bool:
+    def holds_slots(self, part: Part, slots: int) -> bool:
         if self._is_unfinished(part):
             self._slots[part] = slots
         return part in self._slots
 
-    def _release_slots(self, *, is_over: bool) -> int:
+    def release_slots(self, *, is_over: bool) -> int:
         return sum(self._slots.pop(part) for part in [*self._slots] if is_over or not self._is_unfinished(part))
 
     @property
@@ -180,7 +180,7 @@ class Snapshot:
             self._records = None
             chunk += entry_encode(key, entry.value, entry.deadline, entry.form, entry.version)
             count += 1
-            self._old.discard(place)
+            self.old.discard(place)
             self._borrowed.discard(place)
             self._kept_bytes -= self._kept.pop(place, 0)
         if not self._rest or self._rest[0].place.database != database:
@@ -189,7 +189,7 @@ class Snapshot:
 
     def _take(self) -> None:
         place, entry, part = self._rest[0]
-        if place in self._old:
+        if place in self.old:
             entry = part.now(place.key)
         part.take(place.key, entry)
         self._rest[0] = Taken(place, entry, part)

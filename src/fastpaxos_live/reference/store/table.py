@@ -58,10 +58,10 @@ class Shared:
         self.offset_ms = 0  # wall time less log time
         self.lag_ms = 0  # by how much the log time may be behind the wall time less the offset
         self.timed_epoch = 0  # the last one in which a write has counted a deadline from the log time
-        self._is_time_held = False  # by FPL.FOLLOW
-        self._expired_fields = 0  # that were removed so far, alone or with their key
-        self._evicted = 0  # keys so far
-        self._timed_fields = 0  # that the present log entry has given a deadline
+        self.is_time_held = False  # by FPL.FOLLOW
+        self.expired_fields = 0  # that were removed so far, alone or with their key
+        self.evicted = 0  # keys so far
+        self.timed_fields = 0  # that the present log entry has given a deadline
         self.changes = 0  # by writes so far, as Redis counts them: a MSET has several
         self.choices = 0  # by RANDOMKEY
         self.snapshot: Snapshot | None = None  # the one in progress
@@ -102,7 +102,7 @@ class Tables:
     """The tables of a store, and the memory that the store needs with them."""
 
     def __init__(self, shared: Shared) -> None:
-        self._shared = shared
+        self.shared = shared
         self._begin_tables()
 
     def _begin_tables(self) -> None:
@@ -115,7 +115,7 @@ class Tables:
     def _account(self, more: int) -> None:
         # Counts memory that the store needs now, or does not need any more.
         self.memory += more
-        self._shared.memory += more
+        self.shared.memory += more
 
     def _slot_memory(self) -> int:
         return SLOT_BYTES * (self.slots + self._before + (2 * self.slots if self._prepares else 0))
@@ -128,7 +128,7 @@ class Tables:
         each = min((self.memory - self._slot_memory()) // keys, CEILING_ENTRY_BYTES_MAX)
         slots = self.slots * (1 + self._prepares)
         while True:
-            memory = self._shared.memory - self.memory + 5 * slots // 8 * each + 3 * SLOT_BYTES * slots
+            memory = self.shared.memory - self.memory + 5 * slots // 8 * each + 3 * SLOT_BYTES * slots
             if memory > limit and 2 * SLOT_BYTES * slots > limit // GROWN_SHARE:
                 return 5 * slots // 8, memory
             slots *= 2
@@ -184,8 +184,8 @@ class Tables:
 
     def _clear_tables(self, part: Part | None) -> None:
         # They are freed in steps, once a snapshot is done with that part. They do not count any more: it is soon done.
-        snapshot, slots = self._shared.snapshot, self.slots + self.old_slots
-        if snapshot is None or part is None or not snapshot._holds_slots(part, slots):
-            self._shared.garbage += slots
+        snapshot, slots = self.shared.snapshot, self.slots + self.old_slots
+        if snapshot is None or part is None or not snapshot.holds_slots(part, slots):
+            self.shared.garbage += slots
         self._account(_EMPTY_BYTES - self.memory)
         self._begin_tables()

@@ -30,11 +30,11 @@ Outlines = dict[bytes, Library]
 """Libraries that have run in any interpreter, by name. Their functions can be named and described, but not called."""
 
 
-class _Paused(Exception):
+class Paused(Exception):
     """The time of a request is up between two libraries. Those that have run stay."""
 
 
-class _Outlasted(Exception):
+class Outlasted(Exception):
     """A stored library has outlasted the step. The interpreter is of no use any more."""
 
 
@@ -47,36 +47,36 @@ class Compiled:
         self.interpreter = interpreter
         self._clock = _clock or (lambda: 0.0)
         self.scripts: dict[bytes, Routine] = {}  # by their sources, the oldest first
-        self._by_name: dict[bytes, Routine] = {}  # the scripts by their names
+        self.by_name: dict[bytes, Routine] = {}  # the scripts by their names
         self._script_bytes = 0
         self._libraries: dict[bytes, Library] = {}
-        self._functions: dict[bytes, Routine] = {}
+        self.functions: dict[bytes, Routine] = {}
         self._outlines = {} if _outlines is None else _outlines
-        self._stored: Mapping[bytes, bytes] | None = None  # what those three agree with
+        self.stored: Mapping[bytes, bytes] | None = None  # what those three agree with
         self.is_long = False  # see `interface.Engine`
         self.called: set[bytes] = set()  # see `interface.Engine`
-        self._must_pause: Callable[[], bool] = lambda: False  # see `interface.Engine`
+        self.must_pause: Callable[[], bool] = lambda: False  # see `interface.Engine`
 
     def add_script(self, source: bytes) -> Routine:
         """Compile a script that is not in `scripts`. Raises Refused."""
         flags, body = parse_script(source)
         while self.scripts and (len(self.scripts) >= COMPILED_MAX or self._script_bytes > COMPILED_BYTES_MAX):
             oldest = next(iter(self.scripts))
-            self.interpreter.release(self._by_name.pop(self.scripts.pop(oldest).name).function)
+            self.interpreter.release(self.by_name.pop(self.scripts.pop(oldest).name).function)
             self._script_bytes -= len(oldest)
         try:
             function = self.interpreter.compile(body, b"@user_script")
         except LuaError as error:
             raise Refused(b"ERR Error compiling script (new function): " + error.args[0]) from None
         name = sha1(source, usedforsecurity=False).hexdigest().encode()
-        script = self.scripts[source] = self._by_name[name] = Routine(name, function, flags)
+        script = self.scripts[source] = self.by_name[name] = Routine(name, function, flags)
         self._script_bytes += len(source)
         return script
 
     def libraries(self, stored: Mapping[bytes, bytes]) -> Outlines:
         """Return the stored libraries; those that have never run in this process run first.
 
-        Raises _Paused and _Outlasted.
+        Raises Paused and Outlasted.
         """
         self._follow(stored)
         for name in sorted(stored.keys() - self._outlines.keys()):
@@ -84,48 +84,48 @@ class Compiled:
         return self._outlines
 
     def _follow(self, stored: Mapping[bytes, bytes]) -> None:
-        if stored is not self._stored:
+        if stored is not self.stored:
             for name in [name for name, library in self._outlines.items() if stored.get(name) != library.code]:
                 del self._outlines[name]
                 if name in self._libraries:
                     self.release(self._libraries.pop(name))
-            self._functions = {key: one for each in self._libraries.values() for key, one in each.functions.items()}
-            self._stored = stored
+            self.functions = {key: one for each in self._libraries.values() for key, one in each.functions.items()}
+            self.stored = stored
 
     def unload(self, functions: set[bytes]) -> None:
         """Release the libraries with these functions, by their names in lower case. Their outlines stay."""
         for name in [name for name, library in self._libraries.items() if not functions.isdisjoint(library.functions)]:
             self.release(self._libraries.pop(name))
-        self._stored = None
+        self.stored = None
 
     def _reload(self, name: bytes, code: bytes) -> None:
         # To stop a library ends the interpreter, and with it those before this one. So it has its own budget. It may be
         # slower than when it was accepted, so it also has the rest of the step.
         interpreter, is_overdue, steps = self.interpreter, self.interpreter.is_overdue, self.interpreter.steps
-        if self._must_pause():
-            raise _Paused
+        if self.must_pause():
+            raise Paused
         end = self._clock() + SECONDS_MAX
-        interpreter.is_overdue = lambda: self._clock() > end and self._must_pause()
+        interpreter.is_overdue = lambda: self._clock() > end and self.must_pause()
         try:
             self._libraries[name] = self._outlines[name] = self.load(code)
         except Exceeded as error:
             if error.args[0] in (Limit.STEPS, Limit.TIME):
-                raise _Outlasted from None
+                raise Outlasted from None
             raise
-        self._functions |= self._libraries[name].functions
+        self.functions |= self._libraries[name].functions
         interpreter.deadline, interpreter.is_overdue, interpreter.steps = 0, is_overdue, steps
-        if self._must_pause():
-            raise _Paused
+        if self.must_pause():
+            raise Paused
 
     def function(self, stored: Mapping[bytes, bytes], name: bytes) -> Routine | None:
         """Return a function of the stored libraries by its name, in any case. Only its own library has to run."""
         self._follow(stored)
         name = name.lower()
-        for library in () if name in self._functions else self._candidates(stored, name):
+        for library in () if name in self.functions else self._candidates(stored, name):
             self._reload(library, stored[library])
-            if name in self._functions:
+            if name in self.functions:
                 break
-        return self._functions.get(name)
+        return self.functions.get(name)
 
     def _candidates(self, stored: Mapping[bytes, bytes], function: bytes) -> list[bytes]:
         # Returns the libraries that may have a function, the likeliest first. Only a run shows what a library
@@ -180,7 +180,7 @@ class Compiled:
         if library.name in self._libraries:
             self.release(self._libraries[library.name])
         self._libraries[library.name] = self._outlines[library.name] = library
-        self._stored = None
+        self.stored = None
 
     def release(self, library: Library) -> None:
         """Let the interpreter collect a library."""

@@ -7,7 +7,7 @@ from ...codec.reply import OK, array, bulk, integer
 from ...spec import errors
 from ..interface import Outcome, Prepared, View
 from ._lua import Exceeded, Interpreter, Limit
-from .compiled import Compiled, Outlines, Routine, _Outlasted, _Paused
+from .compiled import Compiled, Outlasted, Outlines, Paused, Routine
 from .functions import OUT_OF_MEMORY, SUBCOMMANDS, c_text
 from .limits import MEMORY_BYTES_MAX, RUN_NS, SECONDS_MAX, STEP_NS, STEPS_MAX
 from .shebang import ALLOW_OOM, NO_WRITES, Refused
@@ -128,16 +128,16 @@ class LuaEngine:
         self._compiled = None  # until it has survived the request
         interpreter = compiled.interpreter
         interpreter.steps, interpreter.steps_max, interpreter.is_overdue = 0, self.cost_max // STEP_NS, self.is_late
-        interpreter.deadline, compiled._must_pause, compiled.is_long = 0, self._must_pause, self.is_long
+        interpreter.deadline, compiled.must_pause, compiled.is_long = 0, self._must_pause, self.is_long
         compiled.called = self.called
         try:
             reply = _COMMANDS[args[0].lower()](compiled, args, view)
         except Refused as error:
             reply = b"-%b\r\n" % c_text(error.args[0]).strip(b"\r\n").replace(b"\r", b" ").replace(b"\n", b" ")
-        except _Paused:
+        except Paused:
             self._compiled = compiled
             return Outcome(errors.ERR_RELOADING, False, self.cost_max)
-        except _Outlasted:
+        except Outlasted:
             return Outcome(b"", False, self.cost_max)
         except Exceeded as error:
             return self._stopped(interpreter, args[0].lower() == b"function", error.args[0])
@@ -153,13 +153,13 @@ class LuaEngine:
     def restart(self) -> None:
         self._compiled = None
 
-    def _prepared(self, libraries: Mapping[bytes, bytes]) -> Prepared | None:
+    def prepared(self, libraries: Mapping[bytes, bytes]) -> Prepared | None:
         if (compiled := self._compiled) is None:
             return None
-        functions = compiled._functions if compiled._stored is libraries else {}
-        return Prepared(compiled.interpreter, compiled._by_name, compiled.scripts, functions)
+        functions = compiled.functions if compiled.stored is libraries else {}
+        return Prepared(compiled.interpreter, compiled.by_name, compiled.scripts, functions)
 
-    def _outcome_of(self, result: bytes | BaseException) -> Outcome:
+    def outcome_of(self, result: bytes | BaseException) -> Outcome:
         compiled, self._compiled = self._compiled, None
         assert compiled is not None
         if isinstance(result, Exceeded):

@@ -9,7 +9,7 @@ from ...spec.limits import NAME_PATTERN_BYTES_MAX
 from ..interface import View
 from . import payload
 from ._lua import Exceeded, Limit
-from .compiled import Compiled, Library, Routine, _Outlasted
+from .compiled import Compiled, Library, Outlasted, Routine
 from .limits import STEPS_MAX
 from .shebang import FLAGS, Refused, parse_library
 
@@ -54,8 +54,8 @@ def _add(compiled: Compiled, view: View, codes: list[bytes], policy: bytes) -> b
             if compiled.interpreter.steps > steps_max:
                 raise Exceeded(Limit.STEPS)
             if new and compiled.is_long:  # each has the time that FUNCTION LOAD gave it, or a dump would be of no use
-                if compiled._must_pause():
-                    raise _Outlasted
+                if compiled.must_pause():
+                    raise Outlasted
                 compiled.interpreter.deadline = 0
             new[name] = compiled.load(code)
         libraries = [library for name, library in old.items() if name not in new]

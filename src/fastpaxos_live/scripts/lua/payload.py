@@ -44,8 +44,8 @@ def _is_compressed(body: bytes, at: int) -> bool:
 def _string(body: bytes, at: int, room: int) -> tuple[bytes, int]:
     """Return the string at that place, and where the payload goes on."""
     is_compressed = _is_compressed(body, at)
-    stored, at = rdb._length(body, at + is_compressed)
-    size, at = rdb._length(body, at) if is_compressed else (stored, at)
+    stored, at = rdb.length_at(body, at + is_compressed)
+    size, at = rdb.length_at(body, at) if is_compressed else (stored, at)
     code: bytes | None = None
     if stored <= len(body) - at:
         if is_compressed and size > room:

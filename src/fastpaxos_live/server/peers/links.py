@@ -123,7 +123,7 @@ class Links:
         self._on_endpoints: Callable[[int, list[Endpoint]], None] | None = None
         self.listener = Listener(loop, listen or addresses[own], self._on_socket, ACCEPTS_MAX)
 
-    def _use_tokens(
+    def use_tokens(
         self, on_death: Callable[[int, int], None], on_endpoints: Callable[[int, list[Endpoint]], None]
     ) -> None:
         """Report the deaths that tokens prove, and where each peer would take the token of this process."""
@@ -194,7 +194,7 @@ class Links:
         self._warned.add((place, os.strerror(errno.ECONNREFUSED)))  # "peer lost" says that
 
     def _meet_token(self, peer: int, hello: Hello) -> None:
-        knows_tokens = self._greeter._tokens.meet(peer, hello.settings)
+        knows_tokens = self._greeter.tokens.meet(peer, hello.settings)
         if self._on_endpoints is not None:
             self._on_endpoints(peer, [])
             if knows_tokens and peer in self._addresses:
@@ -211,7 +211,7 @@ class Links:
         return await self._resolvers[self._addresses[peer]].endpoints() if peer in self._addresses else []
 
     def _take_token(self, token: bytes) -> None:
-        if (death := self._greeter._tokens.take(token)) is not None:
+        if (death := self._greeter.tokens.take(token)) is not None:
             self._on_death(*death)
             log.info("peer has died", peer=death.peer)
 
@@ -402,7 +402,7 @@ class Links:
         stream = Stream(self._loop, sock)
         try:
             async with asyncio.timeout(HANDSHAKE_S):
-                if (token := token_in(await stream._peek(MESSAGE_BYTES))) is not None:
+                if (token := token_in(await stream.peek(MESSAGE_BYTES))) is not None:
                     self._take_token(token)
                     return
                 _tune_peer(sock, self._timeout_ms)

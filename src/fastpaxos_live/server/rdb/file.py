@@ -8,16 +8,16 @@ from collections.abc import Callable, Iterator, Sequence
 
 from ...codec.rdb import RDB_STRING, RDB_VALKEY, RDB_VERSION, packed_length, packed_string
 from ...codec.rdb_items import ID_HALF, Group, Item, Message, State
-from ...codec.rdb_read import _RDB_TIMED_HASH, ID_BYTES, RDB_STREAM_2
+from ...codec.rdb_read import ID_BYTES, RDB_STREAM_2, RDB_TIMED_HASH
 from ...codec.rdb_write import (
-    _KINDS,
-    _RDB_VERSION_TIMED,
+    KINDS,
     RDB_NODE_BYTES,
     RDB_NODE_MESSAGES,
-    _elements,
-    _group,
-    _id,
-    _time,
+    RDB_VERSION_TIMED,
+    elements,
+    packed_group,
+    packed_id,
+    time,
 )
 from ...disk.files import Readable
 from ...disk.snapshots import BadSnapshot
@@ -29,14 +29,14 @@ from ...reference.commands.dump_items import NAMES, items_in
 from ...reference.commands.streams_fields import expanded, templates_in, texts_of
 from ...reference.commands.streams_records import id_of
 from ...reference.store.fields import deadlines_in
-from ...scripts.catalog import _unpack, holds_libraries
+from ...scripts.catalog import holds_libraries, unpack
 from ...spec.collections import TREE_EXTRA, TREE_MAIN, TYPE_HASH, TYPE_STREAM
 from ...spec.limits import DATABASES_MAX
 from ...text import quoted
 
 PART_BYTES = 1 << 20
 LIBRARY, DEADLINE_MS, SELECT, END = b"\xf5", b"\xfc", b"\xfe", b"\xff"
-_MAGIC_TIMED, _MAGIC_VALKEY = b"REDIS%04d" % _RDB_VERSION_TIMED, b"VALKEY%03d" % RDB_VALKEY
+_MAGIC_TIMED, _MAGIC_VALKEY = b"REDIS%04d" % RDB_VERSION_TIMED, b"VALKEY%03d" % RDB_VALKEY
 _MAGIC_TIGHT = b"REDIS0014"  # Redis 8.8. The releases that would misread its listpacks refuse this version
 _VALKEY_TIMED_HASH = 22
 # Releases disagree on the bytes that follow a text of these lengths in a listpack, and misread those of the others.
@@ -51,10 +51,10 @@ class Unportable(Exception):
 
 def rdb_of(snapshot: Readable, *, with_keys: bool = True, for_valkey: bool = False) -> Iterator[bytes]:
     """Yield the file in parts. Raises BadSnapshot, Unportable, OSError; it has no end then, so no server loads it."""
-    return _rdb_of_all([snapshot], with_keys=with_keys, for_valkey=for_valkey)
+    return rdb_of_all([snapshot], with_keys=with_keys, for_valkey=for_valkey)
 
 
-def _rdb_of_all(
+def rdb_of_all(
     snapshots: Sequence[Readable], *, with_keys: bool = True, for_valkey: bool = False, for_older: bool = False,
     warn: Callable[[str], None] = lambda text: None,
 ) -> Iterator[bytes]:
@@ -124,7 +124,7 @@ def _content(snapshots: Sequence[Readable], with_keys: bool, for_valkey: bool, f
         time_ms = time_of(snapshot)
         for found in batches_in(snapshot):
             if isinstance(found, Single) and holds_libraries(found.database, found.entry.key):
-                yield from _new_libraries(libraries, _unpack(found.entry.value))
+                yield from _new_libraries(libraries, unpack(found.entry.value))
             if found.database >= DATABASES_MAX or not with_keys:
                 continue
             if found.database != selected:
@@ -140,13 +140,13 @@ def _key(found: Single, time_ms: int, for_valkey: bool, for_older: bool) -> Iter
         yield from _timed_hash(entry.key, pieces, time_ms, for_valkey)
         return
     if entry.deadline:
-        yield DEADLINE_MS + _time(entry.deadline)
+        yield DEADLINE_MS + time(entry.deadline)
     if pieces is None:
         yield bytes([RDB_STRING]) + packed_string(entry.key) + packed_string(entry.value)
     elif (kind := entry.value[0]) == TYPE_STREAM:
         yield from _stream(entry.key, pieces, for_older)
     else:
-        yield bytes([_KINDS[NAMES[kind]]]) + packed_string(entry.key)
+        yield bytes([KINDS[NAMES[kind]]]) + packed_string(entry.key)
         yield packed_length(sum(map(len, pieces.lists(TREE_MAIN))))
         yield from (members_to_dump(records, kind) for records in pieces.lists(TREE_MAIN))
 
@@ -163,15 +163,15 @@ def _timed_hash(key: bytes, pieces: Pieces, time_ms: int, for_valkey: bool) -> I
         return (pair for pair in pieces.records(TREE_MAIN) if not 0 < deadlines.get(pair[0], 0) <= time_ms)
 
     if of_key:
-        yield DEADLINE_MS + _time(of_key)
-    kind = _KINDS[NAMES[TYPE_HASH]] if not first else _VALKEY_TIMED_HASH if for_valkey else _RDB_TIMED_HASH
-    yield bytes([kind]) + packed_string(key) + _time(first) * (kind == _RDB_TIMED_HASH)
+        yield DEADLINE_MS + time(of_key)
+    kind = KINDS[NAMES[TYPE_HASH]] if not first else _VALKEY_TIMED_HASH if for_valkey else RDB_TIMED_HASH
+    yield bytes([kind]) + packed_string(key) + time(first) * (kind == RDB_TIMED_HASH)
     yield packed_length(sum(1 for _ in fields()))
     for field, value in fields():
         deadline = deadlines.get(field)
-        if kind == _RDB_TIMED_HASH:
+        if kind == RDB_TIMED_HASH:
             yield packed_length(deadline - first + 1 if deadline else 0)
-        yield packed_string(field) + packed_string(value) + _time(deadline or -1) * (kind == _VALKEY_TIMED_HASH)
+        yield packed_string(field) + packed_string(value) + time(deadline or -1) * (kind == _VALKEY_TIMED_HASH)
 
 
 def _nodes(pieces: Pieces) -> Iterator[list[Pair]]:
@@ -193,13 +193,13 @@ def _stream(key: bytes, pieces: Pieces, for_older: bool) -> Iterator[bytes]:
     last: list[Pair] = []
     for node in _nodes(pieces):
         messages = [Message(id_of(id), texts_of(fields)) for id, fields in node]
-        data = to_listpack(_elements(messages), not for_older)
+        data = to_listpack(elements(messages), not for_older)
         yield packed_string(messages[0].id.to_bytes(ID_BYTES, "big")) + packed_length(len(data)) + data
         length, first, last = length + len(node), first or messages[0].id, node[-1:]
     # The stored state is relative to the last entry, and to the number of entries.
     state, *rest = [*items_in(TYPE_STREAM, last, [*pieces.records(TREE_EXTRA)])][len(last) :]
     assert isinstance(state, State)
-    yield packed_length(length) + _id(state.last_id) + _id(first) + _id(state.max_deleted_id)
+    yield packed_length(length) + packed_id(state.last_id) + packed_id(first) + packed_id(state.max_deleted_id)
     yield packed_length(min(state.entries_added - len(last) + length, ID_HALF >> 1))
     yield from _groups(rest)
 
@@ -211,5 +211,5 @@ def _groups(items: list[Item]) -> Iterator[bytes]:
     yield packed_length(len(groups))
     for group, *rest in groups.values():
         assert isinstance(group, Group)
-        yield packed_string(group.name) + _id(group.last_id) + packed_length(group.entries_read & ID_HALF)
-        yield from _group(rest, for_7_2=False)
+        yield packed_string(group.name) + packed_id(group.last_id) + packed_length(group.entries_read & ID_HALF)
+        yield from packed_group(rest, for_7_2=False)

@@ -127,7 +127,7 @@ class Certificates:
             raise InputError(
                 f"{SETTING}: {certificate} is not for {self._name}: it has no name {REPLICA_URI}{self._name}"
                 + ("" if replica_names(session) else PUBLIC_ADVICE))
-        if not _is_valid_for(calling, called, self._host):
+        if not is_valid_for(calling, called, self._host):
             log.warning("the certificate lacks the host to which clients connect", host=self._host)
         own: Any = session.state.getpeercert()
         authorities: Any = calling.get_ca_certs()
@@ -141,8 +141,8 @@ class Certificates:
         public = self._context(ssl.PROTOCOL_TLS_SERVER, certificate, key, self._auth_clients, PUBLIC_SETTING)
         read_private(key, "[cell] tls_key_file", "key", 0)
         begins_at, expires_at = _validity_of(certificate)
-        hosts = {host.lower() for host in _hosts_in(certificate)}
-        inner = {host.lower() for host in _hosts_in(replica_files(self._directory, self._name)[0])} - hosts
+        hosts = {host.lower() for host in hosts_in(certificate)}
+        inner = {host.lower() for host in hosts_in(replica_files(self._directory, self._name)[0])} - hosts
 
         def choose(state: Any, name: str | None, _: object) -> None:
             # Whoever asks for a host that only the replica's certificate has could not accept the other one.
@@ -188,7 +188,7 @@ def replica_names(session: Session) -> list[str]:
     return [uri.removeprefix(REPLICA_URI) for kind, uri in names if kind == "URI" and uri.startswith(REPLICA_URI)]
 
 
-def _is_valid_for(calling: ssl.SSLContext, called: ssl.SSLContext, host: str) -> bool:
+def is_valid_for(calling: ssl.SSLContext, called: ssl.SSLContext, host: str) -> bool:
     """Return whether clients that connect to this host accept the certificate."""
     calling.check_hostname = True
     try:
@@ -200,7 +200,7 @@ def _is_valid_for(calling: ssl.SSLContext, called: ssl.SSLContext, host: str) ->
     return True
 
 
-def _hosts_in(certificate: Path) -> list[str]:
+def hosts_in(certificate: Path) -> list[str]:
     """Return the hosts that a certificate names; none if it can't be read, which `Certificates` explains."""
     from cryptography import x509  # late: it takes long to load
 

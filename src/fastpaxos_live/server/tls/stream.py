@@ -32,9 +32,9 @@ class Stream:
 
     async def begins_with_tls(self) -> bool:
         """Wait for the first bytes, and return whether they are those of a handshake. They stay unread."""
-        return HANDSHAKE.startswith(await self._peek(len(HANDSHAKE)))
+        return HANDSHAKE.startswith(await self.peek(len(HANDSHAKE)))
 
-    async def _peek(self, most: int) -> bytes:
+    async def peek(self, most: int) -> bytes:
         while True:
             with suppress(BlockingIOError):
                 if not (first := self.sock.recv(most, socket.MSG_PEEK)):

@@ -44,7 +44,7 @@ class ClientSide:
             return
         link.id = next(id for id in range(len(self.links) + 1) if id not in self.links)
         self.links[link.id] = link
-        node._event(t.OPEN_CLIENT, link.id)
+        node.event(t.OPEN_CLIENT, link.id)
         node.replica.open_client(link.id)
         node.service.on_open(link.id, f"10.1.0.{link.client.id}:{50_000 + link.id}")
         if link.own_login is not None:
@@ -80,7 +80,7 @@ class ClientSide:
             del self.links[link.id]
             self.stopped.pop(link.id, None)
             self.undrained.pop(link.id, None)
-            node._event(t.CLOSE_CLIENT, link.id)
+            node.event(t.CLOSE_CLIENT, link.id)
             node.replica.close_client(link.id)
             node.service.on_close(link.id)
 
@@ -140,5 +140,5 @@ class ClientSide:
             outputs.append((self._lingering.add, link))
             node.post(("close_client", link))
         elif id in self.stopped and replica.wants_client(id):
-            node._turns.inbox[:0] = [("feed_client", link, data) for data in self.stopped.pop(id)]
-            node._turns.schedule_now()
+            node.turns.inbox[:0] = [("feed_client", link, data) for data in self.stopped.pop(id)]
+            node.turns.schedule_now()

@@ -201,7 +201,7 @@ class Disk:
         self.inodes = 0  # files made so far
         self.unlisted: set[str] = set()  # names that `names` misses
         self.trouble: Trouble | None = None
-        self._injected = 0  # errors that `trouble` has returned
+        self.injected = 0  # errors that `trouble` has returned
         self.watch: Callable[[Disk], None] | None = None  # called after a process has renamed a file
         self._kept: dict[str, SimFile] = {}  # on the disk
         self._changes: list[Mapping[str, SimFile | None]] = []  # changes of names that were not synced; None: removed
@@ -217,7 +217,7 @@ class Disk:
         """Return the exception that ends an operation of that name now, if any."""
         if self.trouble is None or (error := self.trouble(operation)) is None:
             return None
-        self._injected += 1
+        self.injected += 1
         return error
 
     def meet(self, operation: str) -> None:
@@ -226,7 +226,7 @@ class Disk:
             raise error
 
     @contextmanager
-    def _untroubled(self) -> Iterator[None]:
+    def untroubled(self) -> Iterator[None]:
         # For a look by the simulator itself: a pending error is meant for the process.
         trouble, self.trouble = self.trouble, None
         try:

@@ -24,26 +24,26 @@ class Effort:
         self._replica = replica
         self._most = most
         self._total = 0
-        self._fed = 0
+        self.fed = 0
 
     def feed(self, size: int) -> None:
         """Count bytes of a client that are fed: the replica can't avoid that work."""
-        self._fed += size + WORK_TRY
+        self.fed += size + WORK_TRY
 
-    def _end_feeds(self, total: int, heaviest: int) -> None:
+    def end_feeds(self, total: int, heaviest: int) -> None:
         # Checked apart, since the budgets of queues that are empty would hide an excess.
         work = total - self._total
-        if work > self._fed + self._most + _last_request(heaviest):
+        if work > self.fed + self._most + _last_request(heaviest):
             raise Violation(
                 f"the feeds of a turn of replica {self._replica} did {work} of work for requests, and {self._most} "
                 "is enough")
 
     def end_turn(self, total: int, heaviest: int) -> bool:
         """Check the turn by the result of `Replica.effort`; return whether there may be more to do at once."""
-        if total == self._total and not self._fed:
+        if total == self._total and not self.fed:
             return False
         work, self._total = total - self._total, total
-        fed, self._fed = self._fed, 0
+        fed, self.fed = self.fed, 0
         if work > fed + self._budgets * (self._most + _last_request(heaviest)):
             raise Violation(
                 f"a turn of replica {self._replica} did {work} of work for requests, and {self._budgets} times "

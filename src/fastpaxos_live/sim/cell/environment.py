@@ -36,8 +36,8 @@ class Process(Protocol):
     notes: Any
     program: Any
     long_steps: Any
-    _watcher: Any
-    _turns: Any
+    watcher: Any
+    turns: Any
     host: Host
     drain: Drain | None
     saving: Saving

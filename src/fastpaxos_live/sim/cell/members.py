@@ -77,7 +77,7 @@ class Members:
     def contact_at(self, client: str) -> int:
         """Return the machine that listens at a client address, or 0."""
         nodes = self._world.nodes[1:]
-        return next((node.id for node in nodes if node.is_installed and node._place.address.client == client), 0)
+        return next((node.id for node in nodes if node.is_installed and node.place.address.client == client), 0)
 
     # --- the budget of faults
     def configurations(self) -> list[Voters]:
@@ -201,9 +201,9 @@ class Members:
         for node in self.nodes() if self.known is not None else ():
             seat = self.known.named(node.name) if self.known is not None else None
             has_moved = node.machine.has_joined and node.replica is not None and not node.host.roster.is_managed
-            if seat is not None and (has_moved or node._place.address.peer != seat.peer or node.replica is None):
+            if seat is not None and (has_moved or node.place.address.peer != seat.peer or node.replica is None):
                 # It stays set after a start that failed: the directory does not have the members yet.
-                node.machine.must_join |= has_moved or node._place.address.peer != seat.peer
+                node.machine.must_join |= has_moved or node.place.address.peer != seat.peer
                 node.crash()
 
     def problem(self) -> str | None:

@@ -126,7 +126,7 @@ class Network:
         node = self.world.nodes[replica]
         greeter = node.host.greeter(self.handshakes.terms._replace(begins_with_all=node.program.starts_as_new))
         if greeter is not None:
-            node._watcher.begin(greeter._tokens)
+            node.watcher.begin(greeter.tokens)
         self.handshakes.begin(replica, node.starts, node.data_dir.meta.incarnation, node.notes, greeter)
         self.handshakes.seats[replica] = node.replica_id, node.name
         self.started.add(replica)

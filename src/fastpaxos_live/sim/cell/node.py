@@ -67,8 +67,8 @@ class Node:
 
     # CPython is slow to find the attributes and methods of an object with more than 30 attributes in its dictionary.
     __slots__ = (
-        "__dict__", "_client_side", "_clock", "_first_index", "_installed_at", "_last_promised", "_paused_at",
-        "_peer_side", "_place", "_received", "_turns", "_watcher", "boots", "damage", "data_dir", "disk",
+        "__dict__", "_client_side", "clock", "_first_index", "_installed_at", "last_promised", "_paused_at",
+        "_peer_side", "place", "_received", "turns", "watcher", "boots", "damage", "data_dir", "disk",
         "disk_hangs_until", "disk_hung_at", "disk_slow_until", "down_for_good", "drain", "dying", "effort", "events",
         "founders", "halted", "held_up_us", "host", "id", "is_installed", "kernel", "links", "long_steps", "machine",
         "memory", "non_voting", "note", "notes", "offline", "paused_until", "peers", "program", "refused",
@@ -107,7 +107,7 @@ class Node:
         self.sure = True  # False: it may start in spite of that damage
         self.refused = False  # it refused to start
         self.non_voting = False  # it was non-voting when it was seen last
-        self._clock = Clock(world, world.plan.drift_ppm[like], world.plan.wall_offset_ms[like])
+        self.clock = Clock(world, world.plan.drift_ppm[like], world.plan.wall_offset_ms[like])
         self.settings = world.plan.settings(like + 1)
         self.paused_until = self._paused_at = 0
         self.held_up_us = 0  # the longest pause or stall so far
@@ -120,17 +120,17 @@ class Node:
         self.down_for_good = False
         self.offline = False  # an operator keeps it from starting
         self.events: Counter[str] = Counter()  # of its hosts' logs, by text
-        self._place = Place(world, self)
-        self._turns = Turns(world, self, self._clock)
+        self.place = Place(world, self)
+        self.turns = Turns(world, self, self.clock)
         self.writer = Writer(world, self)
         self.memory = Memory(world, self)
         self.program = Program(world, self)
-        self._watcher = Watcher(world, self)
-        self._last_promised = 0  # the replica that had its promise at the end of its last drain
+        self.watcher = Watcher(world, self)
+        self.last_promised = 0  # the replica that had its promise at the end of its last drain
         self._reset()
 
     def _reset(self) -> None:
-        self._turns.reset()
+        self.turns.reset()
         self._peer_side = PeerSide(self.world, self)
         self._client_side = ClientSide(self.world, self, self._peer_side.outbound)
         self.peers, self.links = self._peer_side.open, self._client_side.links  # the same dictionaries, for reading
@@ -143,23 +143,23 @@ class Node:
     # --- time
     def boot_us(self) -> int:
         """Return the time of this replica's clock (us)."""
-        return self._clock.boot_us()
+        return self.clock.boot_us()
 
     def wall_ms(self) -> int:
         """Return the time of this replica's wall clock (ms)."""
-        return self._clock.wall_ms()
+        return self.clock.wall_ms()
 
     def set_drift(self, ppm: int) -> None:
         """Set the rate error of this replica's clock from now on; the clock does not jump."""
-        world, clock = self.world, self._clock
+        world, clock = self.world, self.clock
         view = world.check.views[self.id]
         lease_end = clock.reading_at(view.serving_until)
         clock.set_drift(ppm)
         world.drift_ppm_max = max(world.drift_ppm_max, abs(ppm))
         if view.serving_until:
             view.serving_until = clock.true_us(lease_end)
-        if self._turns.wake_at:
-            world.at(world.now, self._turns.wake, self.boots)  # its timers may be due sooner
+        if self.turns.wake_at:
+            world.at(world.now, self.turns.wake, self.boots)  # its timers may be due sooner
 
     def pause(self, time: int) -> None:
         """Let it take no turn for that time (us)."""
@@ -172,7 +172,7 @@ class Node:
         """End a pause."""
         if self.world.now < self.paused_until:
             self.paused_until = self.world.now
-            self._turns.resume()
+            self.turns.resume()
 
     def _stall(self, time: int) -> None:
         self.stalled_until, self.held_up_us = self.world.now + time, max(self.held_up_us, time)
@@ -218,7 +218,7 @@ class Node:
         if self.replica is not None or self.refused or self.down_for_good or self.offline or self.program.is_outdated:
             return
         world = self.world
-        if not self.is_installed or self._place.is_dismissed and not self.is_member() or not self._place.is_set_up():
+        if not self.is_installed or self.place.is_dismissed and not self.is_member() or not self.place.is_set_up():
             return
         if world.now < self.disk_hangs_until:
             world.at(self.disk_hangs_until, self.start)
@@ -236,16 +236,16 @@ class Node:
             world.count("tail_" + found.tail)
         boot = self.started = self.boot_us()
         world.trace.event(world.now, self.id, t.START, found.position, boot)
-        self._place.follow_roster()
+        self.place.follow_roster()
         world.check.views[self.id].quiet_until = boot + self.data_dir.meta.lease_us
         self._look(boot)
         world.check.begun(self.id)
         world.network.start(self.id)
-        self._turns.schedule_now()
+        self.turns.schedule_now()
 
     def calls(self, other: int) -> int:
         """Return the id under which it dials the address of another machine, or 0."""
-        address, roster = self.world.nodes[other]._place.address.peer, self.host.roster
+        address, roster = self.world.nodes[other].place.address.peer, self.host.roster
         return next((id for id in roster.calls() if address in roster.addresses(id)), 0)
 
     @property
@@ -266,7 +266,7 @@ class Node:
         """Return how long (true us) it may still rely on an answer to a frame sent at `sent` by its clock."""
         if self.world.plan.quorum_reads or not self.is_of_this_run(sent):
             return 0
-        return self._clock.true_us(sent + self.lease_master_us) - self.world.now
+        return self.clock.true_us(sent + self.lease_master_us) - self.world.now
 
     def _change_settings(self) -> None:
         plan = self.world.plan
@@ -287,7 +287,7 @@ class Node:
         host = self.host = Host(
             runtime, small_limits(plan, self._fetch_bytes()), self.disk, self.identity, new=self.program.starts_as_new,
             replicas=plan.replicas, fsync=plan.fsync, segment_bytes=plan.segment_bytes,
-            level_max=self.program.supported, seats=self._configured(), known=self._place.told)
+            level_max=self.program.supported, seats=self._configured(), known=self.place.told)
         self.data_dir = host.data_dir
         started = host.recover(
             self._new_replica, load_snapshot, beat_us=plan.beat_us * self.settings.lease_percent // 100,
@@ -329,23 +329,23 @@ class Node:
 
     def _recover(self) -> Recovery | None:
         # None: it does not start, or not yet.
-        world, injected = self.world, self.disk._injected
+        world, injected = self.world, self.disk.injected
         try:
             started = self._start_host()
         except (OSError, Died, NoSpaceToStart) as error:
             self._start_again(error)
             return None
         except Removed as error:
-            self._place.on_removed(error)
-            self._event(t.CRASH, 0, 0, f"it refuses to start: {error}".encode())
+            self.place.on_removed(error)
+            self.event(t.CRASH, 0, 0, f"it refuses to start: {error}".encode())
             return None
         except LevelTooHigh as error:
             self.program.refuses_directory()
-            self._event(t.CRASH, 0, 0, f"it refuses to start: {error}".encode())
+            self.event(t.CRASH, 0, 0, f"it refuses to start: {error}".encode())
             return None
         except REFUSALS as error:
             # An injected error passes. One that the damage causes, as in an unreadable sector, would come again.
-            if self.disk._injected > injected and isinstance(error.__context__, OSError):
+            if self.disk.injected > injected and isinstance(error.__context__, OSError):
                 self._start_again(error)
             else:
                 self._refuse(str(error))
@@ -366,7 +366,7 @@ class Node:
         return found
 
     def _start_again(self, error: Exception) -> None:
-        self._event(t.CRASH, 0, 0, f"while it starts: {error!r}".encode())
+        self.event(t.CRASH, 0, 0, f"while it starts: {error!r}".encode())
         self.world.count("start_fails")
         self.world.after(self.world.plan.lease_us // 2, self.start)
 
@@ -406,7 +406,7 @@ class Node:
         elif isinstance(verdict, LevelUnsupported):
             self.program.refuses_cell()
         elif isinstance(verdict, Removed):
-            self._place.on_removed(verdict)
+            self.place.on_removed(verdict)
         self.fail(verdict)
 
     def stop(self, then: Callable[[], None]) -> None:
@@ -423,7 +423,7 @@ class Node:
 
     async def _drain_requests(self, drain: Drain) -> None:
         await drain.run()
-        self._last_promised = self.replica.status()["promised"] >> 16 & 0xFF
+        self.last_promised = self.replica.status()["promised"] >> 16 & 0xFF
         self.world.count("drained")
         self._halt()
 
@@ -437,7 +437,7 @@ class Node:
         writer, is_hanging = self.writer, self.world.now < self.disk_hangs_until
         if writer.writing is not None and writer.lacking:
             self.crash()  # the write can't be finished
-        elif self._turns.in_turn or writer.writing is not None or writer.keeping or is_hanging:
+        elif self.turns.in_turn or writer.writing is not None or writer.keeping or is_hanging:
             self.world.after(STOP_POLL_US, self._stop_when_written, boots)
         else:
             Task(self.runtime, self._stop_host)
@@ -506,11 +506,11 @@ class Node:
     def _refuse(self, reason: str) -> None:
         if not self.damage:
             raise Violation(f"replica {self.id} refuses to start, and its disk is sound: {reason}")
-        if self._place.can_rebuild():
+        if self.place.can_rebuild():
             raise Violation(f"replica {self.id} refuses to start, though it could rebuild: {reason}")
         self.refused = True
         self.world.count(f"refused_{self.damage.partition('#')[0]}")
-        self._event(t.CRASH, 0, 0, f"it refuses to start: {reason}".encode())
+        self.event(t.CRASH, 0, 0, f"it refuses to start: {reason}".encode())
 
     def revive(self) -> None:
         """Check that a new replica recovers all its work from a copy of its disk.
@@ -592,7 +592,7 @@ class Node:
             check_mark(self.disk)
         self.disk.power_cut(world.random)
         self.kernel += 1
-        self._clock.restart()
+        self.clock.restart()
 
     def fail(self, error: Exception) -> None:
         """End the process after an error of the disk, and schedule its restart."""
@@ -600,7 +600,7 @@ class Node:
         self.world.after(self.world.plan.lease_us // 2, self.start)
 
     def _die(self, how: str) -> None:
-        world, turns = self.world, self._turns
+        world, turns = self.world, self.turns
         world.trace.event(world.now, self.id, t.CRASH, self.writer.durable, 0, how.encode())
         self.is_non_voting()  # remembers it while no process can say
         self.runtime.is_dead = True
@@ -620,7 +620,7 @@ class Node:
         self._reset()
         world.network.stop(self.id)
         if how != "power":
-            self._watcher.on_death({node.id: node.post for node in world.nodes[1:] if node is not self})
+            self.watcher.on_death({node.id: node.post for node in world.nodes[1:] if node is not self})
         for link in links:
             if not world.faulty or world.random.random() < 0.8:  # else the client has to notice by itself
                 world.after(world.network.delay(), link.client.on_closed, link)
@@ -645,12 +645,12 @@ class Node:
     # --- turns
     def post(self, item: tuple) -> None:
         """Put an event into the inbox; the next turn takes it."""
-        self._turns.post(item)
+        self.turns.post(item)
 
     def has_room(self) -> None:
         """Schedule a turn, as a connection to another replica has room again."""
-        if self.replica is not None and not self._turns.in_turn:
-            self._turns.schedule_now()
+        if self.replica is not None and not self.turns.in_turn:
+            self.turns.schedule_now()
 
     def _feed(self, items: list[tuple]) -> None:
         for item in items:
@@ -668,12 +668,12 @@ class Node:
         items.clear()
 
     def _end(self, boot: int, wall: int) -> None:
-        replica, turns = self.replica, self._turns
+        replica, turns = self.replica, self.turns
         if replica is None:
             return
         turns.in_turn = False
-        if self.effort._fed:
-            self.effort._end_feeds(*replica.effort())
+        if self.effort.fed:
+            self.effort.end_feeds(*replica.effort())
         replica.turn(boot, wall)
         total, heaviest = replica.effort()
         if self.effort.end_turn(total, heaviest):
@@ -689,7 +689,7 @@ class Node:
         world, replica = self.world, self.replica
         entries = replica.applied()
         if entries:
-            self._turns.spins = 0  # it goes on with values that were left over
+            self.turns.spins = 0  # it goes on with values that were left over
             world.check.applied(self.id, entries, world.now)
         if world.plan.busy_us:
             self.long_steps.look(entries)
@@ -712,10 +712,10 @@ class Node:
             world.check_clock(self.id)
         self.serving = serving
         self.program.look(bool(entries))
-        lease_end = self._clock.true_us(boot + lease_us_left) if serving and not world.plan.quorum_reads else 0
+        lease_end = self.clock.true_us(boot + lease_us_left) if serving and not world.plan.quorum_reads else 0
         world.check.glance(self.id, seen, world.now, lease_end, self.memory.is_honest(applied, state_sum))
 
-    def _event(self, event: int, a: int = 0, b: int = 0, data: bytes = b"") -> None:
+    def event(self, event: int, a: int = 0, b: int = 0, data: bytes = b"") -> None:
         self.world.trace.event(self.world.now, self.id, event, a, b, data)
 
     # --- input from the disk
@@ -725,18 +725,18 @@ class Node:
         self.writer.vouched_told = self.writer.vouched
 
     def _on_limit_log(self, position: int) -> None:
-        self._event(t.LIMIT_LOG, position)
+        self.event(t.LIMIT_LOG, position)
         self.replica.limit_log(position, self.storage.end)
 
     def _on_lease_duration_stored(self, duration_us: int) -> None:
-        self._event(t.SPAN_KEPT, duration_us)
+        self.event(t.SPAN_KEPT, duration_us)
         self.replica.lease_duration_stored(duration_us)
 
     def _on_level_stored(self, level: int) -> None:
         self.replica.level_stored(level)
 
     def _on_read_done(self, position: int, data: bytes) -> None:
-        self._event(t.READ_DONE, position, len(data))
+        self.event(t.READ_DONE, position, len(data))
         if damaged := self.replica.read_done(position, data):
             self.writer.miss(log_damaged(damaged), position, len(data))
         elif data and position < self.writer.vouched_told:
@@ -759,7 +759,7 @@ class Node:
         if not self.writer.keeping and (level := replica.level_wanted()):
             outputs.append((self.writer.write_level, level))
         elif not self.writer.keeping and (duration_us := replica.lease_duration_wanted()):
-            self._event(t.WANT_SPAN, duration_us)
+            self.event(t.WANT_SPAN, duration_us)
             outputs.append((self.writer.write_lease_duration, duration_us))
         if parts := replica.drain_parts():
             outputs.append((self.host.on_parts, parts))

@@ -16,7 +16,7 @@ class Traced(Process, Protocol):
 
     note: Callable[..., None]
 
-    def _event(self, event: int, a: int = 0, b: int = 0, data: bytes = b"") -> None: ...
+    def event(self, event: int, a: int = 0, b: int = 0, data: bytes = b"") -> None: ...
 
 
 class PeerSide:
@@ -34,7 +34,7 @@ class PeerSide:
             self._world.network.close(conn)
         elif not conn.closed:
             peer = conn.peer_of(node.id)
-            node._event(t.OPEN_PEER, peer, conn.channel)
+            node.event(t.OPEN_PEER, peer, conn.channel)
             self.outbound.breaks(peer, conn.channel)  # on the previous connection, whose end it did not notice
             self.open[peer, conn.channel] = conn
             hello = conn.hellos[node.id]
@@ -46,15 +46,15 @@ class PeerSide:
             self.close_unless_kept(conn)
 
     def _tokens(self) -> Tokens:
-        return self._world.network.handshakes.greeters[self._node.id]._tokens
+        return self._world.network.handshakes.greeters[self._node.id].tokens
 
     def on_token(self, token: bytes) -> None:
         """Take the token that tells of the death of a peer."""
         node = self._node
         if not node.drain and (death := self._tokens().take(token)) is not None:
-            node._event(t.FAULT, death.peer, 0, b"token")
+            node.event(t.FAULT, death.peer, 0, b"token")
             self._world.count("token")
-            node.replica._note_death(*death)
+            node.replica.note_death(*death)
 
     def on_data(self, conn: Connection, data: bytes, damaged: bool) -> None:
         """Feed the bytes of a connection. Raises Violation."""
@@ -101,7 +101,7 @@ class PeerSide:
             peer = conn.peer_of(node.id)
             del self.open[peer, conn.channel]
             self.outbound.breaks(peer, conn.channel)
-            node._event(t.CLOSE_PEER, peer, conn.channel)
+            node.event(t.CLOSE_PEER, peer, conn.channel)
             node.replica.close_peer(peer, conn.channel)
             self._world.network.has_lost(node.id, conn)
 

@@ -8,7 +8,7 @@ from ...disk.datadir import log_headers, read_meta
 from ...disk.files import LostState
 from ...disk.names import is_data, snapshot_instance
 from ...disk.snapshots import BadSnapshot, cell_of
-from ...host.exits import Moved, Removed, _Replaced
+from ...host.exits import Moved, Removed, Replaced
 from ...host.roster import Recalled, recall
 from ...peers.seats import Membership, Seat
 from ..checks.invariants import Violation
@@ -32,7 +32,7 @@ class Seated(Process, Protocol):
 def _is_identified(disk: Disk) -> bool:
     # Whether it has no data, or a file that names the owner. A snapshot names only the cell, so it counts last.
     data = set(filter(is_data, disk.names()))
-    with disk._untroubled():
+    with disk.untroubled():
         with suppress(LostState):
             read_meta(disk)
             return True
@@ -72,7 +72,7 @@ class Place:
 
     def _recalled(self) -> Recalled | None:
         node = self._node
-        with node.disk._untroubled():
+        with node.disk.untroubled():
             return recall(node.disk, self._world.cell_id, node.name)
 
     def _has_members(self) -> bool:
@@ -116,7 +116,7 @@ class Place:
     def on_removed(self, error: Removed) -> None:
         """Check the end of a process as a removed replica, and start it again if it is a member. Raises Violation."""
         node = self._node
-        if isinstance(error, _Replaced) and node.is_member() and (node.machine.was_removed or node.damage):
+        if isinstance(error, Replaced) and node.is_member() and (node.machine.was_removed or node.damage):
             node.damage, node.sure = node.damage or "added again", False  # it has missed a move to other ports
             self._world.at(self._world.now, self._empty_directory)
         elif not node.machine.was_removed:

@@ -198,9 +198,9 @@ class Plan:
         waiting = self.clients * max(
             self.pipeline, self.unanswered if self.eager else 0, REPEATED_MAX if self.sessions else 0)
         waiting += TYPED_WRITES * (bool(self.collections_us) + bool(self.jobs_us))
-        return self.bandwidth > 0 or waiting * self._write_us() > 0.8 * min((self.write_timeout_us, *self.timeouts_us))
+        return self.bandwidth > 0 or waiting * self.write_us() > 0.8 * min((self.write_timeout_us, *self.timeouts_us))
 
-    def _write_us(self) -> int:
+    def write_us(self) -> int:
         # Returns the most time that a write takes without faults: it is a separate batch, and is sent twice.
         each = max(self.slow, default=1) * (self.disk_us[1] + 2 * self.turn_us[1]) + 2 * self.delay_us[1]
         return each + (self.beat_us if self.lossy else 0)

@@ -55,7 +55,7 @@ class Program:
     def refuses_cell(self) -> None:
         """Check a process that ends because of its cell's level."""
         is_blank = not self._world.check.views[self._node.id].applied
-        if not self._world.levels._may_seem_in_force(self.supported + 1, self._node.id, is_blank):
+        if not self._world.levels.may_seem_in_force(self.supported + 1, self._node.id, is_blank):
             raise Violation(f"replica {self._node.id} ends as outdated, though its program has the level of the cell")
         self.is_outdated = self.installed == self.supported
         self._world.count("outdated_cell")

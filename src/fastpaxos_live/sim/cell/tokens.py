@@ -25,7 +25,7 @@ class Watcher:
     def begin(self, tokens: Tokens) -> None:
         """Begin a process."""
         self._token = self._random.randbytes(TOKEN_BYTES)
-        self._wait_us = max(self._wait_us, self._node.replica._sub_lease_wait())
+        self._wait_us = max(self._wait_us, self._node.replica.sub_lease_wait())
         tokens.announce(self._token, self._wait_us)
 
     def on_death(self, posts: dict[int, Callable[[tuple], None]]) -> None:

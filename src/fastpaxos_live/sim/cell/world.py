@@ -41,7 +41,7 @@ class World(Site, Protocol):
     load_until: int  # when clients stop sending new requests
     count_reply: Callable[[str], None]  # counts an error or a time-out
     completed: int  # requests answered
-    _active_seconds: set[int]  # in which they were
+    active_seconds: set[int]  # in which they were
     members: Members
     note_fault: Callable[[str, str], None]  # records what a fault with that name does now
     happened: list[Happened]

@@ -71,11 +71,11 @@ class Writer:
         self.fsync, self._new_fsync = self.world.plan.fsync, ""
         self._note_sync()  # by its recovery, which also covers a group that was being written at a crash
         self.synced_instance = max(self.synced_instance, recovered)
-        self._errors_before = self.node.disk._injected
+        self._errors_before = self.node.disk.injected
 
     def has_met_errors(self) -> bool:
         """Return whether an operation of this process has failed, which may have been one on the log's mark."""
-        return bool(self.node.disk._injected > self._errors_before)
+        return bool(self.node.disk.injected > self._errors_before)
 
     def choose_fsync(self, policy: str) -> None:
         """See `host.settings.LogWriter`."""

@@ -86,17 +86,17 @@ def _hidden_until(entry: Entry | None) -> int:
     return entry[0]._time_ms if entry and isinstance(entry[0], Stored) else 0
 
 
-def _first_field(entry: Entry | None) -> int:
+def first_field(entry: Entry | None) -> int:
     c = _timed_hash(entry)
     return fields.first_deadline(c) if c else 0
 
 
-def _key_deadline(entry: Entry | None) -> int:
+def key_deadline(entry: Entry | None) -> int:
     c = _timed_hash(entry)
     return fields.key_deadline(c) if c else entry[1] if entry else 0
 
 
-def _next_expiry(entry: Entry | None) -> int:
+def next_expiry(entry: Entry | None) -> int:
     """Return when the key, or a field that is not hidden, expires; 0: never."""
     c, deadline = _timed_hash(entry), entry[1] if entry else 0
     if c is None or (rank := fields.hidden(c, _hidden_until(entry))) == fields.timed(c):
@@ -104,7 +104,7 @@ def _next_expiry(entry: Entry | None) -> int:
     return min(filter(None, (deadline, fields.at_rank(c, rank)[0])))
 
 
-def _hiding(entry: Entry, time_ms: int) -> Entry:
+def hiding(entry: Entry, time_ms: int) -> Entry:
     """Return the entry of a hash as it is at a later time."""
     assert isinstance(entry[0], Stored)
     value = Stored(entry[0])
@@ -112,14 +112,14 @@ def _hiding(entry: Entry, time_ms: int) -> Entry:
     return value, *entry[1:]
 
 
-def _without_hidden(key: bytes, entry: Entry, time_ms: int) -> Entry:
+def without_hidden(key: bytes, entry: Entry, time_ms: int) -> Entry:
     """Return the entry of a hash after the removal of its hidden fields, but for its version."""
     c, store = _timed_hash(entry), Databases(0).of(0)
     assert c is not None
     c = c.share()
     while 0 < fields.first_deadline(c) <= time_ms:
         fields.delete(c, fields.at_rank(c, 0)[1])
-    store._put_settled(key, c, _key_deadline(entry))
+    store.put_settled(key, c, key_deadline(entry))
     return _entry(store.peek(key), time_ms) or entry
 
 

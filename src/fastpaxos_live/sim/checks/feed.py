@@ -15,7 +15,7 @@ from ...codec import ops
 from ...codec.frames import Value, value_header
 from ...spec import events, operations
 from ...spec.formats import MEMBERS
-from .collections import Entry, _key_deadline
+from .collections import Entry, key_deadline
 from .model import Model, is_typed
 from .requests import FOREVER, database_of, place_of
 from .scripts import run_entry
@@ -93,10 +93,10 @@ class Events(Model):
             self.note_lag(header, value)
             for _ in run_entry(self, self.operations(header, value)):
                 pass
-            self._end_entry()
+            self.end_entry()
 
-    def _end_entry(self) -> list[bytes]:
-        places = super()._end_entry()
+    def end_entry(self) -> list[bytes]:
+        places = super().end_entry()
         for place in places:
             self._add("hexpired", place)
         return places
@@ -106,7 +106,7 @@ class Events(Model):
         before, epoch = dict(self.entries) if self.next_deadline <= header.time_ms else {}, self.epoch
         stamp, expired = self.stamp, super().begin(header)
         for place in sorted(expired, key=lambda place: (database_of(place), before[place][1], self._order(place))):
-            if _key_deadline(before[place]) == before[place][1]:
+            if key_deadline(before[place]) == before[place][1]:
                 self._add("expired", place)
             else:  # it goes with its last field
                 self._note(database_of(place), "hexpired", place.rpartition(b"/")[2], stamp)

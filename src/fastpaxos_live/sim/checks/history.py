@@ -37,7 +37,7 @@ from ...codec.ops import op_decode, op_has
 from ...spec.formats import ACCEPT, HEADER_BYTES, LEARN
 from ...spec.limits import SHOWN_AHEAD_MS
 from ...spec.operations import OP_CLOCK, OP_CURSOR, OP_EVICT, OP_STOPCHANGES, OP_USERS
-from .collections import WAITS, Entry, _key_deadline, _next_expiry
+from .collections import WAITS, Entry, key_deadline, next_expiry
 from .invariants import Violation
 from .messages import messages_in
 from .model import Model
@@ -172,7 +172,7 @@ class Log:
             self._changed(EPOCH_PLACE, (b"", 0, model.epoch))
         for key in expired:
             self.states[key].add(self.last, None)
-        for key in model._expiring:
+        for key in model.expiring:
             self.states[key].add(self.last, model.entries[key])
         for operation, reply, changed in run_entry(model, model.operations(header, value)):
             self.last += 1
@@ -184,7 +184,7 @@ class Log:
                 self.writes.setdefault(without_tests(operation), Places([], [])).add(self.last, reply)
             for key in dict.fromkeys(changed):
                 self._changed(key, model.entries.get(key))
-        for key in model._end_entry():
+        for key in model.end_entry():
             self.last += 1
             self._changed(key, model.entries[key])
 
@@ -393,7 +393,7 @@ class HistoryCheck:
         return f"never so between place {least}, where it is {there!r:.200}, and {last}"
 
     def _late_ms(self, request: Request, entries: list[Entry | None]) -> int:
-        deadlines = [*filter(None, map(_next_expiry, entries))]
+        deadlines = [*filter(None, map(next_expiry, entries))]
         return self.clocks.earliest_ms(request.asked - self.clocks.late_us) - min(deadlines) if deadlines else 0
 
     def _parts_fit(self, request: Request, seen: dict[bytes, Entry | None], place: int, until: int) -> bool:
@@ -412,7 +412,7 @@ class HistoryCheck:
 
     def _time_left(self, entry: Entry | None, reply: object, request: Request, place: int, until: int) -> bool:
         # May that time be left at some place from this one to the other?
-        clocks, deadline = self.clocks, _key_deadline(entry)
+        clocks, deadline = self.clocks, key_deadline(entry)
         if not deadline:
             return reply == (-2 if entry is None else -1)
         if not isinstance(reply, int) or reply < 0:

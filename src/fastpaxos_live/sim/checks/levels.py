@@ -160,7 +160,7 @@ class LevelCheck:
         """Return whether some replica has applied the entry that brings this level."""
         return max(self._seen, default=1) >= level
 
-    def _may_seem_in_force(self, level: int, replica: int, is_blank: bool) -> bool:
+    def may_seem_in_force(self, level: int, replica: int, is_blank: bool) -> bool:
         # A blank disk can't tell an abandoned log from that of the cell.
         return self.is_in_force(level) or (is_blank or replica in self._stale) and self._abandoned >= level
 

@@ -10,7 +10,7 @@ from .invariants import Violation
 
 def check_mark(disk: Disk) -> None:
     """Raise Violation unless the log of an undamaged disk is durable up to its mark."""
-    with disk._untroubled():
+    with disk.untroubled():
         try:
             meta = read_meta(disk)
         except LostState:

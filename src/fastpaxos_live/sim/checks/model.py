@@ -16,7 +16,7 @@ from ...spec import operations
 from ...spec.formats import EPOCH, MEMBERS, OPERATIONS, VALUE_BYTES
 from ...spec.levels import LEVEL_PRIMARY_ORDER, LEVEL_STAMPS
 from ...spec.limits import CREATED_PLACES, SESSION_MS, SHOWN_AHEAD_MS, STAMPS_LOST
-from .collections import WAITS, Entry, _first_field, _hiding, _key_deadline, _without_hidden, execute
+from .collections import WAITS, Entry, execute, first_field, hiding, key_deadline, without_hidden
 from .requests import FOREVER, LATER_REQUEST, NO_SESSION, NOT_A_NUMBER, OK, database_of, place_of
 
 Items = list[tuple[bytes, bytes]]
@@ -37,7 +37,7 @@ class Model:
         self.database = 0  # of the present write
         self.next_deadline = FOREVER  # nothing expires before
         self._timed: set[bytes] = set()  # keys that have had fields with deadlines
-        self._expiring: list[bytes] = []  # keys that had hidden fields when the present log entry began
+        self.expiring: list[bytes] = []  # keys that had hidden fields when the present log entry began
         self.time_ms = 0
         self.offsets = [0]  # each clock offset so far
         self.told_ms = 0  # no reply of this epoch counts the time left from an earlier time
@@ -65,8 +65,8 @@ class Model:
         if self.sessions:
             self.sessions = {id: last for id, last in self.sessions.items() if last[2] > self.time_ms}
         if self._timed:
-            self._expiring = self._with_hidden_fields()
-            self.entries |= {key: _hiding(self.entries[key], self.time_ms) for key in self._expiring}
+            self.expiring = self._with_hidden_fields()
+            self.entries |= {key: hiding(self.entries[key], self.time_ms) for key in self.expiring}
         if self.next_deadline > self.time_ms:
             return []
         due = [key for key, (_, deadline, _) in self.entries.items() if 0 < deadline <= self.time_ms]
@@ -81,17 +81,17 @@ class Model:
 
     def _with_hidden_fields(self) -> list[bytes]:
         # In the order of their removal.
-        firsts = {key: first for key in self._timed if (first := _first_field(self.entries.get(key)))}
+        firsts = {key: first for key in self._timed if (first := first_field(self.entries.get(key)))}
         self._timed = set(firsts)
         due = (key for key, first in firsts.items() if first <= self.time_ms < (self.entries[key][1] or FOREVER))
         return sorted(due, key=lambda key: (database_of(key), firsts[key], key))
 
-    def _end_entry(self) -> list[bytes]:
+    def end_entry(self) -> list[bytes]:
         """Remove hidden fields, which are never too many for one log entry here; return their keys."""
-        keys, self._expiring = self._with_hidden_fields() if self._timed else [], []
+        keys, self.expiring = self._with_hidden_fields() if self._timed else [], []
         for key in keys:
             self.stamp += 1
-            self._put(key, *_without_hidden(key.rpartition(b"/")[2], self.entries[key], self.time_ms)[:2])
+            self._put(key, *without_hidden(key.rpartition(b"/")[2], self.entries[key], self.time_ms)[:2])
         return keys
 
     def operations(self, header: Value, value: bytes) -> list[bytes]:
@@ -124,7 +124,7 @@ class Model:
         self.database = ops.op_database(operation, 0)
         if is_typed(opcode):
             return self._typed(operation, [key for key, _ in items])
-        if opcode in _ON_DEADLINE and _first_field(self.entries.get(place_of(self.database, items[0][0]))):
+        if opcode in _ON_DEADLINE and first_field(self.entries.get(place_of(self.database, items[0][0]))):
             return self._typed(operation, [items[0][0]])
         placed = [(place_of(self.database, key), value) for key, value in items]
         before = list(self.entries) if opcode in _ON_DATABASES else []
@@ -186,7 +186,7 @@ class Model:
         return entry[0] if entry else None
 
     def _deadline(self, key: bytes) -> int:
-        return _key_deadline(self.entries.get(key))
+        return key_deadline(self.entries.get(key))
 
     def _version(self, key: bytes) -> int:
         entry = self.entries.get(key)
@@ -205,7 +205,7 @@ class Model:
             self.next_deadline = min(self.next_deadline, deadline)
         else:
             self.entries.pop(key, None)  # a key that has already expired is not kept
-        if type(value) is not bytes and _first_field(self.entries.get(key)):
+        if type(value) is not bytes and first_field(self.entries.get(key)):
             self._timed.add(key)
 
     # --- reads

@@ -516,11 +516,11 @@ class Request:
     def queued(self) -> list["Request"]:
         """Return the requests that must come directly before an EXEC."""
         assert self.parts is not None
-        begin, said = _altered(self, kind=Kind.MULTI, parts=None), [part.words() for part in self.parts.then]
+        begin, said = altered(self, kind=Kind.MULTI, parts=None), [part.words() for part in self.parts.then]
         first = int(self.parts.then[0].kind == Kind.SELECT)
         for at in range(first, len(said), 2) if self.script else ():
             said[at] = [b"EVAL", lua.COMMAND, b"0", self._mark() if at == first else b"", *said[at]]
-        return [begin, *(_altered(begin, kind=Kind.QUEUED, values=tuple(words)) for words in said)]
+        return [begin, *(altered(begin, kind=Kind.QUEUED, values=tuple(words)) for words in said)]
 
     def misfit(self, reply: object) -> bool:
         """Return whether this can't be the answer, whatever is stored: then it belongs to another request."""
@@ -528,7 +528,7 @@ class Request:
 
     def __str__(self) -> str:
         """Describe the request for an explanation."""
-        text = b" ".join(word[:40] for word in _altered(self, script=b"").words()[:60]) + b" in Lua" * bool(self.script)
+        text = b" ".join(word[:40] for word in altered(self, script=b"").words()[:60]) + b" in Lua" * bool(self.script)
         end = "" if self.answered == FOREVER else f", answered {self.answered / 1e6:.6f} {self.reply!r:.200}"
         where = f" in database {self.database}" if self.database else ""
         return f"{text.decode('latin-1')!r}{where} of client {self.client}, asked {self.asked / 1e6:.6f}{end}"
@@ -538,7 +538,7 @@ _POSITIONS = {one.name: at for at, one in enumerate(fields(Request))}
 _FIELDS = attrgetter(*_POSITIONS)
 
 
-def _altered(request: Request, **changes: object) -> Request:
+def altered(request: Request, **changes: object) -> Request:
     """Return what `dataclasses.replace` does, in a fraction of the time."""
     values = [*_FIELDS(request)]
     for name, value in changes.items():

@@ -60,9 +60,9 @@ class TimeCheck:
         self._lagging.pop(master.id, None)
         if (lag_ms := self._lag_ms(master)) - status["clock_offset_ms"] > CLOCK_APART_MS:
             self._lagging[master.id] = _Lagging(lag_ms, status["operations"])
-            self._may_keep_lag |= master.host.health._timekeeper.number > 0  # only a clock without a copy catches up
+            self._may_keep_lag |= master.host.health.timekeeper.number > 0  # only a clock without a copy catches up
         running = (node for node in world.nodes[1:] if node.replica is not None)
-        if last and last.boots == boots and all(node.host.health._timekeeper.number >= last.number for node in running):
+        if last and last.boots == boots and all(node.host.health.timekeeper.number >= last.number for node in running):
             passed_ms = (world.now - last.began_us) * (PPM + world.drift_ppm_max) // PPM // 1000
             if (early_ms := clock_ms - last.clock_ms - passed_ms) > 2 * CLOCK_APART_MS:
                 raise Violation(f"under replica {master.id}, all deadlines end {early_ms} ms early")
@@ -71,7 +71,7 @@ class TimeCheck:
         """Allow a master's clock to make up its lag, unless a client has written by it."""
         if lagging := self._lagging.get(master.id):
             self._note_writes(master, lagging)
-        if self._last is None or master.host.health._timekeeper.lag is None:
+        if self._last is None or master.host.health.timekeeper.lag is None:
             return
         before, clock = self._clocks[master.id], master.replica.cell_clock()
         if clock.base_us == before.base_us and (jump_ms := clock.base_ms - before.base_ms):
@@ -133,7 +133,7 @@ class TimeCheck:
     def _had_right_clocks(self) -> bool:
         # Whether most wall clocks have never been wrong, in a cell that has always had these members and its own log.
         world = self._world
-        clocks = [world.nodes[id]._clock for id in world.members.voters]
+        clocks = [world.nodes[id].clock for id in world.members.voters]
         right = sum(max(clock.wall_ahead_ms, clock.wall_behind_ms) < CLOCK_NEAR_MS for clock in clocks)
         return 2 * right > len(clocks) and not world.members.changes and not world.check.chosen.is_blind
 

@@ -52,7 +52,7 @@ class ToleranceCheck:
         troubles = [(node.id, trouble) for node in voters for trouble in self._troubles(node)]
         links = [(pair, world.network.unblocks[pair]) for pair in world.network.blocked]
         # While a clock stands still, facts don't age.
-        stood = sum(node._clock.wall_behind_ms + world.now * bool(node._clock.stopped_at) for node in voters)
+        stood = sum(node.clock.wall_behind_ms + world.now * bool(node.clock.stopped_at) for node in voters)
         era = world.members.changes, ids, stood
         since = self._since = {state: self._since.get(state, world.now) for state in (era, *troubles, *links)}
         long_ago = world.now - self._true_us(int(2 * FACTS_AGE_LEASES * world.plan.lease_us))
@@ -106,7 +106,7 @@ class ToleranceCheck:
 
     def _answers(self, node: "Node") -> bool:
         # Whether its loop could run INFO now, after a turn.
-        is_busy = node._turns.in_turn or node._turns.scheduled or node.halted or self._world.now < node.paused_until
+        is_busy = node.turns.in_turn or node.turns.scheduled or node.halted or self._world.now < node.paused_until
         return node.replica is not None and not is_busy
 
     def missing(self) -> str | None:

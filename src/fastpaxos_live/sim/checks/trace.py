@@ -74,7 +74,7 @@ class Trace:
     def __init__(self, show: Callable[[str], None] | None = None, rows: bool = False) -> None:
         self._hash = xxh64()
         self._waiting: list[bytes] = []  # to be hashed
-        self._show = show
+        self.show = show
         self.with_rows = rows and show is not None
 
     def event(self, now: int, replica: int, event: int, a: int = 0, b: int = 0, data: bytes = b"") -> None:
@@ -86,14 +86,14 @@ class Trace:
         if len(waiting) >= HASH_AT_ONCE:
             self._hash.update(b"".join(waiting))
             waiting.clear()
-        if self._show is not None:
-            self._show(line(now, replica, event, a, b, data))
+        if self.show is not None:
+            self.show(line(now, replica, event, a, b, data))
 
     def rows(self, now: int, replica: int, rows: Iterable[RowTaken]) -> None:
         """Show rows that a replica took in the turn at `now`. They follow from the events, so they are not hashed."""
-        if self._show is not None:
+        if self.show is not None:
             for row in rows:
-                self._show(row_line(now, replica, *row))
+                self.show(row_line(now, replica, *row))
 
     def digest(self) -> str:
         """Return the hash as 16 hexadecimal digits."""

@@ -169,7 +169,7 @@ class Cells:
 
     def _arrive(self, cell: Cell, address: str, data: bytes, is_cell: bool, reply: Callable[[bytes], None]) -> None:
         listening = (one for one in running(cell.nodes[1:]) if not one.drain)
-        node = next((one for one in listening if one._place.address.client == address), None)
+        node = next((one for one in listening if one.place.address.client == address), None)
         if node is None:
             return reply(b"-TRYAGAIN nothing listens there")
         agent, steps = self.agents[node], self._steps.get(cell.cell_id, 0)
@@ -191,9 +191,9 @@ class Cells:
 
 def _has_foreign_keys(node: Node) -> bool:
     for database in range(DATABASES_MAX):
-        cursor, keys = node.replica._foreign_keys(database, 0)
+        cursor, keys = node.replica.foreign_keys(database, 0)
         while cursor and not keys:
-            cursor, keys = node.replica._foreign_keys(database, cursor)
+            cursor, keys = node.replica.foreign_keys(database, cursor)
         if keys:
             return True
     return False

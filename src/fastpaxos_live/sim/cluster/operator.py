@@ -28,7 +28,7 @@ class Operator:
         if not (masters := [node for node in nodes if node.serving]):
             await sleep(self._lease_s / 4)
             return None
-        address = self._random.choice(masters)._place.address.client
+        address = self._random.choice(masters).place.address.client
         try:
             return await calls.ask(partial(self._cells.send, None), address, "", request, View, 2 * self._lease_s)
         except Refusal as refusal:

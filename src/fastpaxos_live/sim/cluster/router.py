@@ -56,7 +56,7 @@ class Connection:
             return None
         replies = self._replies[selects:]
         self.world.completed += len(replies)
-        self.world._active_seconds.add(self.world.now // 1_000_000)
+        self.world.active_seconds.add(self.world.now // 1_000_000)
         if any(has_failed(reply, _ELSEWHERE) for reply in replies):
             self.close()
         return replies
@@ -116,7 +116,7 @@ class Router:
         while (replies := await self.connections[cell.cell_id].call(words)) is None or has_failed(replies[0]):
             await sleep(cell.plan.lease_us / 1e7)
         if has_failed(replies[0], (b"NOSESSION",)):
-            if max(node._clock.wall_ahead_ms + node._clock.wall_behind_ms for node in cell.nodes[1:]) < SESSION_MS // 4:
+            if max(node.clock.wall_ahead_ms + node.clock.wall_behind_ms for node in cell.nodes[1:]) < SESSION_MS // 4:
                 raise Violation(f"{words[:3]}: the session is lost")
             raise Expired
         return replies[0]

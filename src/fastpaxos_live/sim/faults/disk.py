@@ -87,7 +87,7 @@ def _has_stopped_cleanly(node: "Node") -> bool:
     # after it recorded its stop, or its start.
     if not node.starts:
         return False
-    with node.disk._untroubled():
+    with node.disk.untroubled():
         return read_meta(node.disk).clean
 
 

@@ -105,7 +105,7 @@ def restart_master(ctx: FaultContext) -> str | None:
 
     def start_again() -> None:
         # Without a hand-over no client would get an error, but all would wait for the lease.
-        if is_undisturbed(ctx.world) and master._last_promised == master.replica_id:
+        if is_undisturbed(ctx.world) and master.last_promised == master.replica_id:
             raise Violation(f"replica {master.id} has stopped without a hand-over")
         ctx.world.after(1000, master.start)
 

@@ -358,7 +358,7 @@ def removed_returns(ctx: FaultContext) -> str | None:
     forgets = ctx.random.random() < 0.7 and RECORD in node.disk.names()
     if forgets:
         node.disk.lose([RECORD])
-    node._place.is_dismissed = False
+    node.place.is_dismissed = False
     node.start()
     return f"machine {node.id}, {node.name}" + f", without {RECORD}" * forgets
 

@@ -105,8 +105,8 @@ def vm_pause(ctx: FaultContext) -> str | None:
         return None
     time = ctx.leases(1, 8)
     node.pause(time)
-    node._clock.stop()
-    ctx.world.after(time, node._clock.resume)
+    node.clock.stop()
+    ctx.world.after(time, node.clock.resume)
     return f"replica {node.id} for {time} us"
 
 
@@ -115,7 +115,7 @@ def stall(ctx: FaultContext) -> str | None:
     node = ctx.target()
     if node.replica is None:
         return None
-    node._turns.stall = time, before = ctx.leases(0.2, 2.5), ctx.random.choice(("feed", "turn"))
+    node.turns.stall = time, before = ctx.leases(0.2, 2.5), ctx.random.choice(("feed", "turn"))
     return f"replica {node.id} for {time} us before its {before}"
 
 
@@ -125,7 +125,7 @@ def stall_holder(ctx: FaultContext) -> str | None:
     if not holders:
         return None
     node, time = ctx.random.choice(holders), ctx.leases(0.5, 1.5)
-    node._turns.stall = time, "feed"
+    node.turns.stall = time, "feed"
     return f"replica {node.id} for {time} us"
 
 
@@ -140,7 +140,7 @@ def slow_disk(ctx: FaultContext) -> str:
 def wall_jump(ctx: FaultContext) -> str:
     """Set a wall clock to another time."""
     node, jump = ctx.target(), ctx.random.choice(WALL_JUMPS_MS)
-    node._clock.set_wall(node._clock.wall_offset_ms + jump)
+    node.clock.set_wall(node.clock.wall_offset_ms + jump)
     return f"replica {node.id} by {jump} ms"
 
 
@@ -155,7 +155,7 @@ def wall_wrong(ctx: FaultContext) -> str | None:
         return None
     node = world.nodes[ctx.random.choice(victims)]
     offset = ctx.random.choice((-1, 0, 1)) * ctx.random.choice(WRONG_MS)
-    node._clock.set_wall(world.plan.wall_offset_ms[node.id - 1] + offset)
+    node.clock.set_wall(world.plan.wall_offset_ms[node.id - 1] + offset)
     return f"replica {node.id} is {offset} ms off"
 
 
@@ -163,7 +163,7 @@ def walls_set(ctx: FaultContext) -> str:
     """Set all wall clocks within a moment, as a time server does: mostly right, sometimes wrong."""
     offset = ctx.random.choice((0, 0, *WALL_JUMPS_MS[::5]))
     for node in ctx.nodes():
-        ctx.world.after(ctx.leases(0, 1), node._clock.set_wall, offset)
+        ctx.world.after(ctx.leases(0, 1), node.clock.set_wall, offset)
     return f"to {offset} ms off"
 
 
@@ -191,14 +191,14 @@ def blackout(ctx: FaultContext) -> str | None:
     if not any(node.serving for node in nodes) and ctx.random.random() < 0.8:  # a new cell has no deadlines to keep
         return None
     slow, other, late = ctx.random.sample(nodes, 3)
-    time, offset_ms = ctx.random.randint(2_000_000, 2_400_000), slow._clock.wall_offset_ms
+    time, offset_ms = ctx.random.randint(2_000_000, 2_400_000), slow.clock.wall_offset_ms
     for node in nodes:
         node.crash()
         world.after(time + ctx.leases(6, 10) if node is late else time, node.start)
     if ctx.random.random() < 0.5:
         world.after(time + ctx.leases(4, 8), _restart_together, ctx, (slow, other), late)
-    slow._clock.set_wall(offset_ms - DAY_MS)
-    world.after(time + ctx.leases(6, 14), slow._clock.set_wall, offset_ms)
+    slow.clock.set_wall(offset_ms - DAY_MS)
+    world.after(time + ctx.leases(6, 14), slow.clock.set_wall, offset_ms)
     return f"for {time} us; replica {slow.id} has a slow clock, and {late.id} is late"
 
 

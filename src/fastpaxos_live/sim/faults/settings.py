@@ -123,7 +123,7 @@ def power_retuned(ctx: FaultContext) -> str | None:
 def _is_exposed(node: "Node") -> bool:
     # Whether its disk admits that a power loss may cost it something. Any other one must come back whole.
     try:
-        with node.disk._untroubled():
+        with node.disk.untroubled():
             return has_lost_unsynced(read_meta(node.disk), "")
     except LostState:
         return False

@@ -87,7 +87,7 @@ def ask_to_finish(world: "World", master: "Node") -> list[int]:
 
 def may_finish(master: "Node") -> bool:
     """Return whether a master would answer the operator now, and knows the command."""
-    is_paused = master._turns.in_turn or master.world.now < master.paused_until
+    is_paused = master.turns.in_turn or master.world.now < master.paused_until
     return master.program.supported == LEVEL_MAX and not (is_paused or master.halted or master.drain)
 
 

@@ -297,7 +297,7 @@ class Client:
         # A transaction is not forwarded, either, if the replica knows that a watched key may have changed.
         self.link.successes += request.kind not in LOCAL and (request.kind != Kind.EXEC or reply is not None)
         world.completed += 1
-        world._active_seconds.add(world.now // 1_000_000)
+        world.active_seconds.add(world.now // 1_000_000)
         request.answered = world.now
         request.reply = reply
         self.sessions.learn(request)

@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING
 
 from ...spec.commands import COMMANDS as ROWS
 from ...spec.operations import PIECE_BYTES
-from ..checks.requests import TYPED_DATABASE, Kind, Parts, Request, _altered, typed
+from ..checks.requests import TYPED_DATABASE, Kind, Parts, Request, altered, typed
 from .clients import Client
 from .selection import Selection
 from .sessions import Sessions
@@ -135,7 +135,7 @@ class TypedClient(Client, ABC):
         form = self.random.random()
         is_exec = test is None and form > (1 + SCRIPT_SHARE) / 2
         parts = Parts(() if test is None else (test,), tuple(then))
-        request = _altered(self._request(Kind.EXEC if is_exec else Kind.MULTIOP, ()), parts=parts)
+        request = altered(self._request(Kind.EXEC if is_exec else Kind.MULTIOP, ()), parts=parts)
         if form < SCRIPT_SHARE and self.world.plan.scripts and len(request.encoded()) <= SCRIPT_BYTES_MAX:
             request.script = b"EVAL" if all(map(_may_be_in_script, then)) else b""
         return request

@@ -221,7 +221,7 @@ class Cacher(Pushed):
 
     def _check(self) -> None:
         link, node = self.link, self.link.node
-        if link.dead or link.ended or not link.silent or node._turns.in_turn or node.halted or node.memory.values:
+        if link.dead or link.ended or not link.silent or node.turns.in_turn or node.halted or node.memory.values:
             return
         if node.links.get(link.id) is not link or node.replica.has_notices() or node.replica.push(link.id, b""):
             return

@@ -10,7 +10,7 @@ from collections.abc import Iterable, Iterator
 from dataclasses import dataclass, field
 from random import Random
 
-from ..checks.requests import COMMANDS, COMPARED, DATABASES, Kind, Parts, Request, _altered
+from ..checks.requests import COMMANDS, COMPARED, DATABASES, Kind, Parts, Request, altered
 
 DEPARTING = 0.5  # share of the transactions that choose their database themselves, after MULTI
 ABORTED = 0.02  # probability that a transaction with a wrong command comes before a request
@@ -80,7 +80,7 @@ class Selection:
         # This transaction changes nothing, whatever the database is.
         select = _plain(request, Kind.SELECT, self._other(request))
         yield _plain(request, Kind.MULTI)
-        yield _altered(select, kind=Kind.QUEUED, values=tuple(select.words()))
+        yield altered(select, kind=Kind.QUEUED, values=tuple(select.words()))
         yield _plain(request, Kind.WRONG)
         yield _plain(request, Kind.ABORTED)
 
@@ -108,10 +108,10 @@ def possible(history: Iterable[Request]) -> Iterator[Request]:
     for request in history:
         yield request
         if request.home is not None:
-            yield _altered(request, database=request.home, home=None)
+            yield altered(request, database=request.home, home=None)
 
 
 def _plain(request: Request, kind: Kind, database: int = 0) -> Request:
     # Returns a request of the same client at the same moment.
-    return _altered(
+    return altered(
         request, kind=kind, keys=(), values=(), number=database, database=database, parts=None, known=None, once=None)

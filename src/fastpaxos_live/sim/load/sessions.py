@@ -17,7 +17,7 @@ from ..checks.requests import (
     Kind,
     Numbered,
     Request,
-    _altered,
+    altered,
     is_counter,
 )
 
@@ -63,7 +63,7 @@ class Sessions:
         return [self._again(request, connection, now) for request in late]
 
     def _again(self, request: Request, connection: int, now: int) -> Request:
-        copy = _altered(request, connection=connection, asked=now, answered=FOREVER, failed=False, reply=None)
+        copy = altered(request, connection=connection, asked=now, answered=FOREVER, failed=False, reply=None)
         self.waiting = [*self.waiting, copy][-REPEATED_MAX:]
         return copy
 
@@ -71,7 +71,7 @@ class Sessions:
         """Return the request as one of the session, or one that must come before, or the request itself."""
         if not request.operation() or not _is_short(request) or self.random.random() >= self.share:
             return request
-        plain = _altered(request, kind=Kind.OPEN, keys=(), values=(), number=0, parts=None)
+        plain = altered(request, kind=Kind.OPEN, keys=(), values=(), number=0, parts=None)
         if not self.id:
             if self.opened_by is None or self.opened_by.failed or self.opened_by.connection != request.connection:
                 self.opened_by = plain
@@ -79,12 +79,12 @@ class Sessions:
             return request
         if self.random.random() < CLOSED:
             gone, self.id = self.id, b""
-            return _altered(plain, kind=Kind.CLOSE, keys=(gone,))
+            return altered(plain, kind=Kind.CLOSE, keys=(gone,))
         if self.answered is not None and self.random.random() < AGAIN:
             return self._again(self.answered, request.connection, request.asked)
         self.number += 1
         once = Numbered(self.id, self.number, self.resp, request.asked)
-        numbered = _altered(request, once=once)
+        numbered = altered(request, once=once)
         self.waiting = [*self.waiting, numbered][-REPEATED_MAX:]
         return numbered
 

@@ -14,7 +14,7 @@ from collections.abc import Callable, Iterable
 from functools import partial
 from random import Random
 
-from ..checks.requests import ACCOUNTS, COMPARED, FOREVER, SHUFFLED, Kind, Parts, Request, _altered
+from ..checks.requests import ACCOUNTS, COMPARED, FOREVER, SHUFFLED, Kind, Parts, Request, altered
 
 OFTEN = (0.0, 0.05, 0.2)  # share of all requests; each run has one of these
 SCRIPT_BYTES_MAX = 30_000  # of an operation that is sent as a script: its mark is one argument
@@ -96,7 +96,7 @@ class Transactions:
     def _multiop(self, tests: Iterable[Request], then: Iterable[Request], otherwise: Iterable[Request]) -> Request:
         parts = Parts(tuple(tests), tuple(then), tuple(otherwise))
         alone = not parts.tests and not parts.otherwise and self.watch is None
-        return _altered(self.new(Kind.EXEC if alone and self.random.random() < 0.5 else Kind.MULTIOP, ()), parts=parts)
+        return altered(self.new(Kind.EXEC if alone and self.random.random() < 0.5 else Kind.MULTIOP, ()), parts=parts)
 
     def _key(self) -> bytes:
         return b"r%d" % self.random.randrange(self.keys)
@@ -108,7 +108,7 @@ class Transactions:
         return self._multiop((), [self.new(Kind.GET, (key,)) for key in ACCOUNTS], ())
 
     def _read_key(self) -> Request:
-        return _altered(self.new(Kind.MULTIOP, ()), parts=Parts((), (self.new(Kind.GET, (self._key(),)),)))
+        return altered(self.new(Kind.MULTIOP, ()), parts=Parts((), (self.new(Kind.GET, (self._key(),)),)))
 
     def _read_number(self) -> Request:
         if self.random.random() < 0.5:
@@ -118,14 +118,14 @@ class Transactions:
     def _transfer(self) -> Request:
         one, other, _ = self.random.sample(ACCOUNTS, 3)
         taken = self.new(Kind.INCRBY, (one,))
-        then = [taken, _altered(taken, keys=(other,), number=-taken.number)]
+        then = [taken, altered(taken, keys=(other,), number=-taken.number)]
         if self.random.random() < 0.3:
             then.append(self.new(Kind.MGET, ACCOUNTS))
         if self.random.random() < 0.5:
             return self._multiop((), then, ())
         # Between the two it fails to count with a text.
         text = self._key()
-        then.insert(1, _altered(taken, kind=Kind.INCR_TEXT, keys=(text,)))
+        then.insert(1, altered(taken, kind=Kind.INCR_TEXT, keys=(text,)))
         return self._multiop([self.new(Kind.IF_PRESENT, (text,))], then, [self.new(Kind.GET, (one,))])
 
     def _compare_and_set(self, rival: bytes = b"") -> Request:
@@ -134,7 +134,7 @@ class Transactions:
             self.next = partial(self._compare_and_set, keys[0])
         shown = self.new(Kind.VERSION, keys)
         version, value = self.known.get(shown.places()[0], (0, None))
-        test = _altered(shown, kind=Kind.IF_VERSION, number=version, known=value)
+        test = altered(shown, kind=Kind.IF_VERSION, number=version, known=value)
         return self._multiop([test], [self.new(Kind.SET, keys), shown], [self.new(Kind.GET, keys), shown])
 
     def _watch(self) -> Request:
@@ -149,26 +149,26 @@ class Transactions:
 
     def _see_watched(self) -> Request:
         assert self.watch is not None
-        self.seen = _altered(self.new(Kind.GET, self.watch.keys), database=self.watch.database)
+        self.seen = altered(self.new(Kind.GET, self.watch.keys), database=self.watch.database)
         return self.seen
 
     def _exec_watched(self) -> Request:
         watch, seen = self.watch, self.seen
         assert watch is not None and seen is not None
-        write = _altered(self.new(Kind.SET, watch.keys), database=watch.database)
+        write = altered(self.new(Kind.SET, watch.keys), database=watch.database)
         if write.connection != watch.connection:
             self.watch = None  # nothing is watched any more
         if self.watch is None or watch.answered == FOREVER:
             self.seen = None
             return self.new(Kind.GET, watch.keys)
         assert seen.reply is None or isinstance(seen.reply, bytes)
-        test = _altered(watch, kind=Kind.IF_UNCHANGED, known=seen.reply)
-        self.exec = _altered(write, kind=Kind.EXEC, keys=(), values=(), parts=Parts((test,), (write,)))
+        test = altered(watch, kind=Kind.IF_UNCHANGED, known=seen.reply)
+        self.exec = altered(write, kind=Kind.EXEC, keys=(), values=(), parts=Parts((test,), (write,)))
         return self.exec
 
     def _guard(self) -> Request:
         shown = self.new(Kind.EPOCH, ())
-        test = _altered(shown, kind=Kind.IF_EPOCH, number=self.epoch)
+        test = altered(shown, kind=Kind.IF_EPOCH, number=self.epoch)
         return self._multiop([test], [self.new(Kind.APPEND, (self._key(),)), shown], [shown])
 
     def _renew(self) -> Request:
@@ -189,9 +189,9 @@ class Transactions:
             return self.new(self.random.choice((Kind.IF_ABSENT, Kind.IF_PRESENT, Kind.IF_PRESENT)), (self._key(),))
         shown = self.new(Kind.VERSION, (self.random.choice(COMPARED),))
         _, value = self.known.get(shown.places()[0], (0, None))
-        return _altered(shown, kind=Kind.IF_VALUE, values=(value or b"",))
+        return altered(shown, kind=Kind.IF_VALUE, values=(value or b"",))
 
     def _part(self) -> Request:
         # No SCAN: its reply depends on the order of the keys.
         part = self.draw()
-        return _altered(part, kind=Kind.PTTL, keys=(self._key(),), number=0) if part.kind == Kind.SCAN else part
+        return altered(part, kind=Kind.PTTL, keys=(self._key(),), number=0) if part.kind == Kind.SCAN else part

@@ -134,7 +134,7 @@ class Simulation:
         self.load_until = FOREVER if self.plan.steady_us else int(seconds * 1e6 * LOAD)
         self.faulty = True
         self.completed = 0
-        self._active_seconds: set[int] = set()
+        self.active_seconds: set[int] = set()
         self.elected: list[tuple[int, int]] = []  # when a replica began to serve, and which one
         self.broken: dict[int, str] = {}  # replicas that stay broken when the faults end, and how
         self.drift_ppm_max = max(map(abs, self.plan.drift_ppm))
@@ -284,7 +284,7 @@ class Simulation:
         if outcome.violation:
             outcome.schedule = self.happened
         outcome.operations = self.completed
-        outcome.active_seconds = len(self._active_seconds)
+        outcome.active_seconds = len(self.active_seconds)
         outcome.instances = max(self.check.values, default=0)
         outcome.virtual_seconds = self.now / 1e6
         outcome.cpu_seconds = process_time() - began
@@ -377,7 +377,7 @@ class Simulation:
         # Returns the time that the cell has needed for the requests that were unanswered when the run should have
         # ended: until the last success, and no more than a write may take for each. So a lasting stall gains none.
         times = [request.answered for request in backlog if request.answered != FOREVER]
-        return min(max(times, default=self.end) - self.end, len(times) * self.plan._write_us())
+        return min(max(times, default=self.end) - self.end, len(times) * self.plan.write_us())
 
     def _format_disks(self) -> None:
         for node in self.nodes[1:]:
@@ -401,12 +401,12 @@ class Simulation:
         for node in self.nodes[1:]:
             if node.drain:
                 node.drain.cut_short()
-            node.dying = node._turns.stall = node.disk.trouble = node.writer.before_read = None
+            node.dying = node.turns.stall = node.disk.trouble = node.writer.before_read = None
             if node.disk_slow_until:
                 node.disk_slow_until = 0
                 node.writer.hurry()
             node.resume()
-            node._clock.resume()
+            node.clock.resume()
             if self.broken.get(node.id) == "down":
                 node.down_for_good = True
                 node.crash()
@@ -531,11 +531,11 @@ class Simulation:
         # The clocks of a majority limit how far ahead the log time may be. Those of a minority don't count, except
         # for the bound up to which a new master believes its clock.
         plan = self.plan
-        ahead = sorted((node._clock.wall_ahead_ms for node in self.nodes[1:] if node.name), reverse=True)
+        ahead = sorted((node.clock.wall_ahead_ms for node in self.nodes[1:] if node.name), reverse=True)
         agreed = ahead[self.members.fewest // 2]
         # To a candidate that is paused while promises wait for it, the clocks of the others look slow.
         held_up_ms = max(node.held_up_us for node in self.nodes[1:]) // 1000
-        behind_ms = max(node._clock.wall_behind_ms for node in self.nodes[1:])
+        behind_ms = max(node.clock.wall_behind_ms for node in self.nodes[1:])
         # After a restart of all, the log time goes on from the wall clocks less an offset. A copied clock lags.
         # The run may end before a master's lag has become an offset.
         offset_ms = max(*self._offsets, self.times.owed_offset_ms())
@@ -650,7 +650,7 @@ class _InCluster(Simulation):
 
     def __init__(self, whole: Simulation, cells: Cells, number: int) -> None:
         self._whole, self.cells = whole, cells
-        random, show = Random(f"{whole.seed} cell {number}"), whole.trace._show
+        random, show = Random(f"{whole.seed} cell {number}"), whole.trace.show
         shift_ms = random.choice((0, 50, 400)) * random.choice((-1, 1))
         plan = replace(whole.plan, clients=0, wall_offset_ms=tuple(ms + shift_ms for ms in whole.plan.wall_offset_ms))
         super().__init__(
@@ -694,7 +694,7 @@ class _Cluster:
             for cell in cells:
                 cell._heal()
                 for node in cell.nodes[1:] if "walls_set" in cell.plan.faults else ():  # or no last move could succeed
-                    cell.after(cell.plan.lease_us_max, node._clock.set_wall, 0)
+                    cell.after(cell.plan.lease_us_max, node.clock.set_wall, 0)
             self._advance(max(cell.end for cell in cells))
             until = whole.now + 2 * LIVENESS_US + sum(len(cell.broken) for cell in cells) * BROKEN_US
             while problem := (
@@ -709,7 +709,7 @@ class _Cluster:
         finally:
             for cell in cells:
                 whole.completed += cell.completed
-                whole._active_seconds |= cell._active_seconds
+                whole.active_seconds |= cell.active_seconds
                 whole.trace.event(whole.now, 0, FAULT, 0, 0, cell.trace.digest().encode())
                 for node in cell.nodes[1:]:
                     node.count_rows()

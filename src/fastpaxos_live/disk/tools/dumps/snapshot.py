@@ -10,7 +10,7 @@ from ....spec.collections import TREE_MAIN
 from ....spec.formats import CHUNK_BYTES, ENTRY_BYTES, ENTRY_BYTES_1, ENTRY_FORM_AT, FORM_COLLECTION, SECTION_ENTRIES
 from ....spec.limits import DATABASES_MAX, REQUEST_SLACK
 from ...files import Readable
-from ...snapshots import OF_DATABASES, _Chunk, _chunk, _chunks, _handle, cell_of, offset_in
+from ...snapshots import OF_DATABASES, Chunk, cell_of, handle_of, offset_in, read_chunk, read_chunks
 from ..slots import share_of
 from ..walk import time_of
 from ._dumps import Batch, from_chunk, records_in
@@ -40,7 +40,7 @@ class Pieces:
         self.held: list[bytes] = []  # the entries of the first pieces
         self._places: list[tuple[int, int, slice]] = []  # of the others: the offset and number of a chunk, and its part
 
-    def add(self, chunk: _Chunk, number: int, part: slice) -> None:
+    def add(self, chunk: Chunk, number: int, part: slice) -> None:
         """Add the piece in that part of a chunk."""
         self.size += part.stop - part.start
         if self.size <= SHORT_BYTES:
@@ -65,7 +65,7 @@ class Pieces:
     def _entries(self) -> Iterator[bytes]:
         yield from self.held
         for offset, number, part in self._places:
-            yield _chunk(self._file, offset, number, self._cell_id).payload[part]
+            yield read_chunk(self._file, offset, number, self._cell_id).payload[part]
 
 
 class Single(NamedTuple):
@@ -84,7 +84,7 @@ def batches_in(file: Readable, *, room: int = SHORT_BYTES, only_large: bool = Fa
     cell_id, share = cell_of(file), share_of(file)
     scope = Scope(share.map, time_of(file), offset_in(file), room, only_large)
     pieces = Pieces(file, cell_id, scope.offset_ms)
-    for number, chunk in enumerate(_chunks(file, cell_id, _handle(file, cell_id), OF_DATABASES), 1):
+    for number, chunk in enumerate(read_chunks(file, cell_id, handle_of(file, cell_id), OF_DATABASES), 1):
         if chunk.section != SECTION_ENTRIES:
             continue
         at, left, has_keys = 0, chunk.records, chunk.database < DATABASES_MAX
@@ -120,7 +120,7 @@ def entry_at(data: bytes, version: int, at: int) -> tuple[slice, bool]:
     return slice(at, at + head_size + key_size + value_size), is_piece
 
 
-def _key_of(chunk: _Chunk, part: slice, pieces: Pieces, scope: Scope) -> Batch | Single:
+def _key_of(chunk: Chunk, part: slice, pieces: Pieces, scope: Scope) -> Batch | Single:
     data = chunk.payload[part]
     [entry] = entries_of(shifted_chunk(data, 1, scope.offset_ms), 1, chunk.version)
     if entry.form != FORM_COLLECTION:

@@ -78,7 +78,7 @@ class Comparison:
         if isinstance(found, Entry):
             return Summary("string", found.deadline, digest_of_string(found.value), found.deadline)
         if isinstance(found, Compound):
-            timed = next(self._numbers) if found.items._timed else 0
+            timed = next(self._numbers) if found.items.timed else 0
             digest = digest_of_collection(
                 found, lambda *field: self._tables.execute("INSERT INTO fields VALUES (?, ?, ?, ?)", (timed, *field)),
                 self._as_replica)

@@ -45,7 +45,7 @@ def digest_of_collection(found: Compound, on_timed: Callable[[bytes, bytes, int]
     """
     if found.type == LIST:
         return _as_bytes(_chained(member for (member,) in found.items))
-    is_plain = found.type != STREAM and not found.items._timed
+    is_plain = found.type != STREAM and not found.items.timed
     if is_plain and not found.items.is_short and found.items.count <= HASHED_MAX and (digest := _of_distinct(found)):
         return digest
     ordered = total = 0

@@ -55,7 +55,7 @@ def compared(
         show("comparing")
         now = now_ms()
         counts, named = first_of_each_kind(comparison.differences(now, tolerance_ms), limit)
-        libraries = differing_libraries(*(tally._extras.libraries or {} for tally in tallies))
+        libraries = differing_libraries(*(tally.extras.libraries or {} for tally in tallies))
         return Result([comparison.count(side, now) for side in SIDES], counts, named, libraries)
 
 
@@ -75,10 +75,10 @@ def _read(comparison: Comparison, sources: list[Iterator[Batch | Found]], show: 
 
 
 def _check_whole(side: str, tally: Tally) -> None:
-    if TOO_LONG in tally._named:
-        database, key, _ = tally._named[TOO_LONG][0]
+    if TOO_LONG in tally.named:
+        database, key, _ = tally.named[TOO_LONG][0]
         raise CommandFailed(f"{side.upper()}: {key_text(database, key)} has more than {BULK_BYTES_MAX} bytes")
-    for _, name, cause in tally._extras.losses:
+    for _, name, cause in tally.extras.losses:
         subject = "" if name is None else f"the library {escape(name)}: "
         raise CommandFailed(f"{side.upper()}: {subject}{cause}; see --no-functions")
     for note in tally.notes:

@@ -272,7 +272,7 @@ class Copy:
     # --- the dumps
     def _load(self) -> None:
         void = Position(self.source.layout, [])
-        tally = Tally(self.cells.longest, selection=self.sieve.selection, _is_verbatim=True)
+        tally = Tally(self.cells.longest, selection=self.sieve.selection, is_verbatim=True)
         announce_setting([shard.url for shard in self.source.shards], tally, one_node=True)
         if not self._position.layout:  # from now on the cell's time stands still
             self._apply(Step(), void)

@@ -37,7 +37,7 @@ def mirror_libraries(source: Source, cells: Destinations) -> Tally:
     extras = Extras(libraries={})
     for shard in source.shards:
         extras.read_libraries(shard.client)
-    tally = Tally(cells.longest, _extras=extras)
+    tally = Tally(cells.longest, extras=extras)
     assert extras.libraries is not None
     for cell in () if any(loss.name is None for loss in extras.losses) else cells.all:
         cell.check_owner()  # FUNCTION can't run in the script that tests the position
@@ -56,7 +56,7 @@ def bring_users(source: Source, cells: Destinations, *, is_dry: bool) -> list[by
     extras = Extras(users={})
     for shard in source.shards:
         extras.read_users(shard.client)
-    tally = Tally(cells.longest, _extras=extras)
+    tally = Tally(cells.longest, extras=extras)
     names = copy_users(extras, tally, None if is_dry else asking_all([cell.target for cell in cells.all]))
     check_whole(tally)
     for note in () if is_dry else tally.notes:

@@ -69,7 +69,7 @@ class Recopier:
                 self._note_stuck(database, key, str(error))
                 continue
             if payload is not None and deadline >= -1:
-                tally = Tally(self._longest, _is_verbatim=True)
+                tally = Tally(self._longest, is_verbatim=True)
                 reader = Rdb(BytesIO(payload), f"the DUMP of {key_text(database, key)}")
                 found = reader.payload(version_of(payload), key, max(deadline, 0), there)
                 if not tally.admits(found) or isinstance(found, Other):

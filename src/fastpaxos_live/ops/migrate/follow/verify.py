@@ -34,7 +34,7 @@ class Verifier:
         """Leave the closing of its connections to the stack."""
         self._copy, self._stack = copy, stack
         self._urls = {cell: CellUrl.of(str(cell.target.addresses[0])) for cell in copy.cells.all}
-        self._tally = Tally(BULK_BYTES_MAX, _databases=math.inf, _is_verbatim=True)
+        self._tally = Tally(BULK_BYTES_MAX, databases=math.inf, is_verbatim=True)
         self._clients: dict[tuple[str, int], tuple[redis.Redis, KeyReader]] = {}
         self.count = 0  # keys of the source that it has read
 

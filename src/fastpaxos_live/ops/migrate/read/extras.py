@@ -58,7 +58,7 @@ class Extras:
         """Add the libraries of a server. Raises RedisError if the connection fails."""
         assert self.libraries is not None
         try:
-            self._merge(LIBRARY, self.libraries, libraries_of(server))
+            self.merge(LIBRARY, self.libraries, libraries_of(server))
         except redis.ResponseError as error:
             self.lose(LIBRARY, None, f"the source refuses FUNCTION LIST: {error}", is_tolerated=True)
 
@@ -66,11 +66,11 @@ class Extras:
         """Add the users of a server. Raises RedisError if the connection fails."""
         assert self.users is not None
         try:
-            self._merge(USER, self.users, users_of(server))
+            self.merge(USER, self.users, users_of(server))
         except redis.ResponseError as error:
             self.lose(USER, None, f"the source refuses ACL LIST: {error}", is_tolerated=True)
 
-    def _merge(self, kind: str, known: dict[bytes, bytes], found: Mapping[bytes, bytes]) -> None:
+    def merge(self, kind: str, known: dict[bytes, bytes], found: Mapping[bytes, bytes]) -> None:
         # A cluster does not replicate these between its masters, so no version is more right than another.
         for name, text in found.items():
             if not any(loss[:2] == (kind, name) for loss in self.losses) and known.setdefault(name, text) != text:

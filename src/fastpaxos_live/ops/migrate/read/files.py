@@ -160,10 +160,10 @@ def _of_backup(stream: Stream, tally: Tally) -> Iterator[Batch | Found]:
 
 def _own_keys(file: ReadFile, tally: Tally) -> Iterator[Batch | Found]:
     def take(libraries: dict[bytes, bytes]) -> None:
-        if tally._extras.libraries is None:
-            tally._take_libraries(libraries)
+        if tally.extras.libraries is None:
+            tally.take_libraries(libraries)
         else:  # another cell may have had other versions
-            tally._extras._merge(LIBRARY, tally._extras.libraries, libraries)
+            tally.extras.merge(LIBRARY, tally.extras.libraries, libraries)
 
     return own_keys(file, take)
 
@@ -173,7 +173,7 @@ def _of_dump(stream: Stream, tally: Tally) -> Iterator[Batch | Found]:
     if not re.search(rb"aof-(preamble|base)\xc0\x01", stream.head):
         dump = Dump(stream, stream.label)
         yield from dump.batches()
-        tally._take_libraries(dump._libraries)
+        tally.take_libraries(dump.libraries)
         # Reading to the end also has a decompressor check its sum. A master's dump may end with an EOF marker.
         if not re.fullmatch(rb"[0-9a-f]{40}|\s*", dump.read(100)):
             raise InputError(f"{stream.label}: trailing data after the end of the dump")
@@ -216,5 +216,5 @@ def _replayed(
 
 
 def _drained(keyspace: Keyspace, tally: Tally) -> Iterator[Found]:
-    tally._take_libraries(keyspace._libraries)
+    tally.take_libraries(keyspace.libraries)
     return keyspace.drain()

@@ -79,18 +79,18 @@ class Keyspace:
         self._executor = Executor(_is_logged=is_logged)
         self._selected = 0
         self._in_transaction = False
-        self._libraries: dict[bytes, bytes] = {}  # the code of each, by its name
+        self.libraries: dict[bytes, bytes] = {}  # the code of each, by its name
 
     @property
     def has_libraries(self) -> bool:
         """Whether the server has function libraries."""
-        return bool(self._libraries)
+        return bool(self.libraries)
 
     def load(self, dump: Rdb) -> None:
         """Add the keys of a dump."""
         for found in dump.keys():
             self._hold(found)
-        self._libraries |= dump._libraries
+        self.libraries |= dump.libraries
 
     def replay(self, requests: Iterable[list[bytes]], label: str) -> None:
         """Execute the requests of one file. Raises InputError."""
@@ -233,15 +233,15 @@ class Keyspace:
     def run_function(self, action: bytes, *args: bytes) -> None:
         match action.lower():
             case b"load":
-                self._libraries[library_name(args[-1])] = args[-1]
+                self.libraries[library_name(args[-1])] = args[-1]
             case b"delete":
-                self._libraries.pop(args[0], None)
+                self.libraries.pop(args[0], None)
             case b"flush":
-                self._libraries.clear()
+                self.libraries.clear()
             case b"restore":
                 if b"flush" in map(bytes.lower, args[1:]):
-                    self._libraries.clear()
-                self._libraries |= _reader_of(args[0])._functions(len(args[0]) - RDB_END_BYTES)
+                    self.libraries.clear()
+                self.libraries |= _reader_of(args[0]).functions(len(args[0]) - RDB_END_BYTES)
 
     def run_multi(self) -> None:
         self._in_transaction = True

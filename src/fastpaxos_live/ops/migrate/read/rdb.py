@@ -72,12 +72,12 @@ class Rdb(ValueReader):
         self._crc, self._summed = 0, 0  # the checksum of the first bytes, and their number
         self._unsummed = bytearray()
         self._templates: dict[int, int] = {}  # the number of fields, by id
-        self._libraries: dict[bytes, bytes] = {}  # the code of each, by its name
+        self.libraries: dict[bytes, bytes] = {}  # the code of each, by its name
 
     @property
     def has_libraries(self) -> bool:
         """Whether there were function libraries in what `keys` has read."""
-        return bool(self._libraries)
+        return bool(self.libraries)
 
     def keys(self) -> Iterator[Found]:
         """Yield all keys. Raises InputError, for a wrong checksum only after the last key; and CommandFailed."""
@@ -131,14 +131,14 @@ class Rdb(ValueReader):
                 raise Malformed("a collection is empty")
         return found
 
-    def _functions(self, size: int) -> dict[bytes, bytes]:
+    def functions(self, size: int) -> dict[bytes, bytes]:
         # Returns the libraries in the first bytes of a payload of FUNCTION DUMP. Raises InputError.
         with self._naming_damage():
             while self._place() < size:
                 if self.take(1)[0] != LIBRARY:
                     raise Malformed("it has something else than libraries")
                 self._skip_library()
-        return self._libraries
+        return self.libraries
 
     def _value(self, kind: int, version: int, key: bytes, deadline: int, database: int) -> Found:
         # The value of an Other stays unread.
@@ -148,7 +148,7 @@ class Rdb(ValueReader):
             items = self.items(kind)
             return Compound(key, type, Items(sound_stream(items) if type == STREAM else items), deadline, database)
         if has_expiring_fields(kind, version >= VALKEY_FIRST):
-            return Compound(key, HASH, Items(self._timed_fields(kind, version >= VALKEY_FIRST)), deadline, database)
+            return Compound(key, HASH, Items(self.timed_fields(kind, version >= VALKEY_FIRST)), deadline, database)
         name = _types_of(version).get(kind, ("unknown",))[0]
         if name == MODULE:
             return Other(key, name, deadline, database, _module_name(self.number()))
@@ -178,7 +178,7 @@ class Rdb(ValueReader):
     def _skip_library(self) -> None:
         code = self.string()
         try:
-            self._libraries[library_name(code)] = code
+            self.libraries[library_name(code)] = code
         except ValueError as error:
             raise Malformed(str(error)) from None
 

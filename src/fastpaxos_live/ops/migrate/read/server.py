@@ -141,7 +141,7 @@ def all_keys(url: Url, tally: Tally, one_node: bool) -> Iterator[Batch | Found]:
 
 def announce_setting(urls: Iterable[Url], tally: Tally, one_node: bool) -> None:
     """Warn of the setting that the largest key needs, after a pass over the sizes. The copy reports any failure."""
-    first = Tally(tally.longest, selection=tally.selection, _only_measures=True)
+    first = Tally(tally.longest, selection=tally.selection, only_measures=True)
     with feedback.progress() as bar, suppress(CommandFailed):
         task = bar.add_task("checking the sizes of keys", total=None)
         first.show = lambda text: bar.update(task, description=text)
@@ -149,7 +149,7 @@ def announce_setting(urls: Iterable[Url], tally: Tally, one_node: bool) -> None:
             deque(all_keys(url, first, one_node), 0)
     if advice := first.advice():
         feedback.warn(advice)
-        tally._advised = first._needed
+        tally.advised = first.needed
 
 
 def _cell_in_cluster(url: Url) -> Info | None:
@@ -310,7 +310,7 @@ def _of_server(url: Url, tally: Tally, master: Master | None) -> Iterator[Batch 
     with closing(connect(url)) as server:
         info: Any = server.info()
         identity = identity_of(info)
-        if tally._only_measures and not may_exceed(info, tally):
+        if tally.only_measures and not may_exceed(info, tally):
             return
         _read_extras(server, info, tally)
         tally.is_lone_redis = not info.get("cluster_enabled")
@@ -326,7 +326,7 @@ def _of_server(url: Url, tally: Tally, master: Master | None) -> Iterator[Batch 
                 yield from _of_database(url, database, identity, tally)
             elif count:
                 tally.left[f"in db{database}"] += count
-                tally._unselected += count
+                tally.unselected += count
         _check_identity(server, identity)
         if master:
             check_node(server, master)
@@ -337,15 +337,15 @@ def _of_server(url: Url, tally: Tally, master: Master | None) -> Iterator[Batch 
 
 def _read_extras(server: redis.Redis, info: dict[str, Any], tally: Tally) -> None:
     if info.get("number_of_libraries"):
-        if tally._extras.libraries is None:
+        if tally.extras.libraries is None:
             tally.note_libraries()
         else:
-            tally._extras.read_libraries(server)
+            tally.extras.read_libraries(server)
     has_users = not re.match(r"[0-5]\.", str(info.get("redis_version")))
-    if has_users and tally._extras.users is not None:
-        tally._extras.read_users(server)
-    if tally._extras.settings is not None:
-        tally._extras.read_settings(server)
+    if has_users and tally.extras.users is not None:
+        tally.extras.read_users(server)
+    if tally.extras.settings is not None:
+        tally.extras.read_settings(server)
 
 
 def check_node(server: redis.Redis, master: Master) -> tuple[str, ...]:
@@ -387,12 +387,12 @@ def _of_database(url: Url, database: int, identity: object, tally: Tally) -> Ite
             cursor, found = _ask(server, b"SCAN", cursor or b"0", b"COUNT", b"%d" % STEP_KEYS)
             keys = [*filter(selection.patterns.has, found)] if selection.has_patterns else found
             tally.excluded += len(found) - len(keys)
-            if tally._only_measures:
-                if keys and place < tally._databases:
+            if tally.only_measures:
+                if keys and place < tally.databases:
                     measure(server, patient, keys, tally)
                 tally.show(f"checking the sizes in db{database}: {(seen := seen + len(found))} keys")
             elif keys:
-                yield from reader.batches(keys) if place < tally._databases else _unread(keys, place)
+                yield from reader.batches(keys) if place < tally.databases else _unread(keys, place)
             _check_identity(server, identity)  # redis-py reconnects silently
 
 
@@ -458,7 +458,7 @@ class KeyReader:
         # PEXPIRETIME is exact. But Redis 6 lacks it, and by a clock that is wrong keys would expire early or late.
         info: Any = self._server.info("server")
         skew_ms = info.get("server_time_usec", 0) // 1000 - now_ms()
-        is_in_step = abs(skew_ms) <= _SKEW_MS_MAX or self._tally._is_verbatim
+        is_in_step = abs(skew_ms) <= _SKEW_MS_MAX or self._tally.is_verbatim
         self._skew_ms = 0 if is_in_step or "server_time_usec" not in info else skew_ms
         is_exact = is_in_step and isinstance(ask_each(self._server, [("PEXPIRETIME", key)])[0], int)
         return "PEXPIRETIME" if is_exact else "PTTL"
@@ -546,7 +546,7 @@ class KeyReader:
 
     def _by_our_clock(self, found: Found) -> Found:
         # The deadlines of fields always come as times of the server's clock.
-        if not (self._skew_ms and isinstance(found, Compound) and found.items._timed):
+        if not (self._skew_ms and isinstance(found, Compound) and found.items.timed):
             return found
         return found._replace(items=Items(
             (name, value, *(max(1, min(time - self._skew_ms, FIELD_DEADLINE_MAX)) for time in deadline))

@@ -5,7 +5,7 @@ from collections.abc import Callable, Iterator
 from ....disk.files import Readable
 from ....disk.snapshots import BadSnapshot, Entry, Members
 from ....disk.tools.dumps.snapshot import Single, batches_in
-from ....scripts.catalog import _unpack, holds_libraries
+from ....scripts.catalog import holds_libraries, unpack
 from ....spec.collections import TREE_EXTRA, TREE_MAIN
 from ....spec.limits import DATABASES_MAX
 from .. import compound
@@ -28,7 +28,7 @@ def own_keys(
             elif found.database < DATABASES_MAX:
                 yield found_of(_entry_of(found), time_ms)
             elif holds_libraries(found.database, found.entry.key):
-                on_libraries(_unpack(found.entry.value))
+                on_libraries(unpack(found.entry.value))
     except ValueError as error:
         raise BadSnapshot(str(error)) from None
 

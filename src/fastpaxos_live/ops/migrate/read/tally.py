@@ -51,15 +51,15 @@ class Tally:
     takes_far_expiry: bool = field(default=False, kw_only=True)  # also times that look like a finer unit
     excluded: int = field(default=0, init=False)  # keys that the selection lacks; they are not in `left`
     is_lone_redis: bool = field(default=False, init=False)  # the source is a server that is in no cluster
-    _extras: Extras = field(default_factory=Extras, kw_only=True)
-    _databases: float = field(default=DATABASES_MAX, kw_only=True)  # from this number on, values are of no use
-    _is_verbatim: bool = field(default=False, kw_only=True)  # no clock changes a deadline, or makes it pass
-    _only_measures: bool = field(default=False, kw_only=True)  # a server yields no keys, and only sets `_needed`
+    extras: Extras = field(default_factory=Extras, kw_only=True)
+    databases: float = field(default=DATABASES_MAX, kw_only=True)  # from this number on, values are of no use
+    is_verbatim: bool = field(default=False, kw_only=True)  # no clock changes a deadline, or makes it pass
+    only_measures: bool = field(default=False, kw_only=True)  # a server yields no keys, and only sets `needed`
     # By reason: the database, the key, and the name of a module's type.
-    _named: dict[str, list[tuple[int, bytes, str]]] = field(default_factory=dict, init=False)
-    _unselected: int = field(default=0, init=False)  # of `left`: in other databases than that of the URL
-    _needed: int = field(default=0, init=False)  # the setting for the longest key that was left out, and could be taken
-    _advised: int = field(default=0, init=False)  # the same, when `new_advice` was last called
+    named: dict[str, list[tuple[int, bytes, str]]] = field(default_factory=dict, init=False)
+    unselected: int = field(default=0, init=False)  # of `left`: in other databases than that of the URL
+    needed: int = field(default=0, init=False)  # the setting for the longest key that was left out, and could be taken
+    advised: int = field(default=0, init=False)  # the same, when `new_advice` was last called
 
     def selected(self, keys: Iterable[Batch | Found]) -> Iterator[Batch | Found]:
         """Yield the keys of the selection, in their new databases; count the others."""
@@ -84,7 +84,7 @@ class Tally:
                 if self.admits(found) and not isinstance(found, Other):
                     yield found
             elif self._fits(found):
-                batch = found if self._is_verbatim else found.living(now_ms())
+                batch = found if self.is_verbatim else found.living(now_ms())
                 if batch.count < found.count:
                     self.left[PASSED] += found.count - batch.count
                 if batch.count:
@@ -94,15 +94,15 @@ class Tally:
 
     def _fits(self, batch: Batch) -> bool:
         is_short = batch.longest <= min(self.longest, USUAL_VALUE_BYTES_MAX)
-        return is_short and batch.database < self._databases
+        return is_short and batch.database < self.databases
 
     def admits(self, found: Found) -> bool:
         """Return whether the key is to be written now; count it otherwise."""
         module = found.why if isinstance(found, Other) and found.type == MODULE else ""
         end = end_of(found) if isinstance(found, Compound) else found.deadline
-        if 0 < end <= now_ms() and not self._is_verbatim:
+        if 0 < end <= now_ms() and not self.is_verbatim:
             reason = PASSED  # writing it would delete a key of that name
-        elif found.database >= self._databases:
+        elif found.database >= self.databases:
             reason = f"in db{found.database}"
         elif isinstance(found, Other):
             reason = f"of type {found.type} {'' if module else found.why}".rstrip()
@@ -117,7 +117,7 @@ class Tally:
     def _leave(self, reason: str, database: int, key: bytes, module: str = "") -> None:
         self.left[reason] += 1
         if reason != PASSED and self.left[reason] <= NAMED_MAX:
-            self._named.setdefault(reason, []).append((database, key, module))
+            self.named.setdefault(reason, []).append((database, key, module))
 
     def leave_string(self, database: int, key: bytes, size: int) -> None:
         """Count a string that is too long, and was not read."""
@@ -129,22 +129,22 @@ class Tally:
         size = max(len(key), longest)
         may_be_large = type in (STRING, HASH) and len(key) <= USUAL_VALUE_BYTES_MAX
         if self.longest < size <= (LARGE_VALUE_BYTES_MAX if may_be_large else USUAL_VALUE_BYTES_MAX):
-            self._needed = max(self._needed, size)
+            self.needed = max(self.needed, size)
 
     def advice(self) -> str:
         """Return with which setting the cell would take keys that were too long, or "" if none would help."""
-        if not self._needed:
+        if not self.needed:
             return ""
-        return f"the largest key needs [limits] value_bytes_max = {self._needed} at all replicas"
+        return f"the largest key needs [limits] value_bytes_max = {self.needed} at all replicas"
 
     def new_advice(self) -> str:
         """Return `advice` if it has changed since the last call, and else ""."""
-        before, self._advised = self._advised, max(self._advised, self._needed)
-        return self.advice() if self._needed > before else ""
+        before, self.advised = self.advised, max(self.advised, self.needed)
+        return self.advice() if self.needed > before else ""
 
-    def _take_libraries(self, libraries: Mapping[bytes, bytes]) -> None:
-        if self._extras.libraries is not None:
-            self._extras.libraries.update(libraries)
+    def take_libraries(self, libraries: Mapping[bytes, bytes]) -> None:
+        if self.extras.libraries is not None:
+            self.extras.libraries.update(libraries)
         elif libraries:
             self.note_libraries()
 

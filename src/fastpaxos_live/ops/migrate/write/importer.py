@@ -68,7 +68,7 @@ def run(source: str, target: Target | Spread, options: Options) -> Report:
     evictions = {cell: cell.evictions() for cell in cells_of(target)}
     count = copy(batches_of(source, tally, options.password_file, options.one_node), tally, target)
     try:
-        if isinstance(target, Spread) and (tally._extras.libraries or tally._extras.users):
+        if isinstance(target, Spread) and (tally.extras.libraries or tally.extras.users):
             target.survey()  # a cell may have been added
         libraries, users = _copy_extras(tally, cells_of(target), asking_all(cells_of(target)), options)
     except (redis.RedisError, CommandFailed) as error:
@@ -94,11 +94,11 @@ def rehearse(source: str, target: Target | Spread | None, options: Options, for_
     gaps = _gaps(source, cells or cells_of(for_cell), options)
     gaps.announce()
     settings: dict[str, str] = {}
-    tally._extras.settings = settings
+    tally.extras.settings = settings
     try:
         rehearsal = Rehearsal(target, cells)
         count = copy(keys(), tally, None)
-        if tally._extras.hides_settings:
+        if tally.extras.hides_settings:
             tally.notes.append("the source refuses CONFIG GET, so the settings that stay behind are unknown")
         libraries, users = _copy_extras(tally, cells, rehearsal.ask if cells else None, options)
         obstacles = [UNFINISHED] if any(cell.info.get("import_following") for cell in cells) else []
@@ -133,15 +133,15 @@ def _tally_for(cells: list[Target], options: Options) -> Tally:
     return Tally(
         min((longest_value(cell.client) for cell in cells), default=VALUE_BYTES_MAX),
         selection=options.selection, takes_far_expiry=options.takes_far_expiry,
-        _extras=Extras({} if options.with_libraries else None, {} if options.with_users else None))
+        extras=Extras({} if options.with_libraries else None, {} if options.with_users else None))
 
 
 def _copy_extras(
     tally: Tally, cells: list[Target], ask: Ask | None, options: Options
 ) -> tuple[list[bytes], list[bytes]]:
     for cell in () if options.replace else cells:
-        spare_existing(tally._extras, cell.ask)
-    names = copy_libraries(tally._extras, tally, ask), copy_users(tally._extras, tally, ask)
+        spare_existing(tally.extras, cell.ask)
+    names = copy_libraries(tally.extras, tally, ask), copy_users(tally.extras, tally, ask)
     for note in tally.notes:
         feedback.warn(note)
     return names

@@ -85,7 +85,7 @@ def write_in_pieces(
         return all(others)
 
     # A field of its own keeps the temporary key while all others that it has so far expire.
-    is_timed = found.items._timed > 0
+    is_timed = found.items.timed > 0
     keep, release = [[b"HSET", draft, suffix, b""]] * is_timed, [[b"HDEL", found.key, suffix]] * is_timed
     try:
         building = requests_of(draft, found.type, found.items)

@@ -6,7 +6,7 @@ from urllib.parse import quote, quote_from_bytes
 from ....spec.formats import LEARNER, RETURNING, VOTER
 from ..fields import Field, Fields, Section, Series
 from ..view import View, follower_lag
-from .common import UNKNOWN, _by, _names
+from .common import UNKNOWN, by, names
 
 STANDINGS = {VOTER: "voter", RETURNING: "returning", LEARNER: "learner"}
 
@@ -195,13 +195,13 @@ cell_section = Section(
     ),
     Field(
         "active_replicas",
-        lambda v: _names(v, v.status["heard"]) if v.is_master else UNKNOWN,
+        lambda v: names(v, v.status["heard"]) if v.is_master else UNKNOWN,
         "The master, and the followers that answered it within one lease. `unknown` except at the master.",
         "heard",
     ),
     Field(
         "lagging",
-        lambda v: _names(v, v.status["lagging"]) if v.is_master else UNKNOWN,
+        lambda v: names(v, v.status["lagging"]) if v.is_master else UNKNOWN,
         "Active followers that lack entries committed more than two seconds or eight leases ago, whichever is "
         "longer; they do not count in `failures_tolerated`. `unknown` except at the master.",
     ),
@@ -209,7 +209,7 @@ cell_section = Section(
         "follower_lag",
         lambda v: ",".join(f"{name}={lag}" for name, lag in follower_lag(v).items()) or None,
         "At the master, how many committed entries each follower has not yet reported as durable.",
-        series=(_by("follower", "fastpaxos_follower_lag_instances", follower_lag),),
+        series=(by("follower", "fastpaxos_follower_lag_instances", follower_lag),),
     ),
     Field(
         "memberN",

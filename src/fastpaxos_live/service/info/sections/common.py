@@ -10,16 +10,16 @@ AS_IN_REDIS = "As in Redis."
 CONSTANT = "Constant, for monitors that expect Redis's fields."
 
 
-def _constants(**values: object) -> list[Field]:
+def constants(**values: object) -> list[Field]:
     def constant(name: str) -> Field:
         return Field(name, lambda _: values[name], CONSTANT, is_constant=True)
 
     return [constant(name) for name in values]
 
 
-def _by(label: str, name: str, values: Callable[[View], Mapping[str, float]]) -> Series:
+def by(label: str, name: str, values: Callable[[View], Mapping[str, float]]) -> Series:
     return Series(name, (label,), lambda v: {(key,): value for key, value in values(v).items()})
 
 
-def _names(view: View, ids: list[int]) -> str:
+def names(view: View, ids: list[int]) -> str:
     return ",".join(replica.name for replica in view.cell.replicas if replica.id in ids)

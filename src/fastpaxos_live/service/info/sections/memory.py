@@ -4,7 +4,7 @@ from collections.abc import Callable
 
 from ..fields import Field, Fields, Section, Series
 from ..view import View
-from .common import AS_IN_REDIS, _by, _constants
+from .common import AS_IN_REDIS, by, constants
 
 
 def _size(name: str, value: Callable[[View], int], description: str, metric: str = "") -> tuple[Field, Field]:
@@ -21,7 +21,7 @@ def human(size: int) -> str:
 
 
 def _by_database(name: str, column: int) -> Series:
-    return _by("db", name, lambda v: {f"db{number}": row[column] for number, row in v.status["databases"].items()})
+    return by("db", name, lambda v: {f"db{number}": row[column] for number, row in v.status["databases"].items()})
 
 
 def _keyspace(view: View) -> Fields:
@@ -106,7 +106,7 @@ memory_section = Section(
         metric="redis_mem_fragmentation_ratio",
     ),
     Field("mem_fragmentation_bytes", lambda v: v.resident - v.memory["used"], AS_IN_REDIS),
-    *_constants(active_defrag_running=0, lazyfree_pending_objects=0, lazyfreed_objects=0),
+    *constants(active_defrag_running=0, lazyfree_pending_objects=0, lazyfreed_objects=0),
 )
 keyspace_section = Section(
     "Keyspace",

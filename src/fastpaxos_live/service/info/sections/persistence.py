@@ -2,11 +2,11 @@
 
 from ..fields import Field, Section, Series
 from ..view import undo_since
-from .common import AS_IN_REDIS, _constants
+from .common import AS_IN_REDIS, constants
 
 persistence_section = Section(
     "Persistence",
-    *_constants(loading=0, async_loading=0),  # a replica listens only after it has replayed its log
+    *constants(loading=0, async_loading=0),  # a replica listens only after it has replayed its log
     Field(
         "rdb_changes_since_last_save",
         lambda v: v.counts["changes"] - v.saving.covers,
@@ -54,9 +54,9 @@ persistence_section = Section(
         "Copy-on-write memory of the snapshot in progress, in percent of its budget.",
         "snapshot_kept_percent",
     ),
-    *_constants(aof_enabled=1),
+    *constants(aof_enabled=1),
     Field("aof_rewrite_in_progress", lambda v: int(v.saving.busy), "1 while this replica takes a snapshot."),
-    *_constants(
+    *constants(
         aof_rewrite_scheduled=0,
         aof_last_rewrite_time_sec=-1,
         aof_current_rewrite_time_sec=-1,

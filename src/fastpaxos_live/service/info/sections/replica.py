@@ -4,7 +4,7 @@ from .... import __version__
 from ....codec.times import shifted
 from ..fields import Field, Section, Series
 from ..view import state_checksum
-from .common import _names
+from .common import names
 
 replica_section = Section(
     "Replica",
@@ -36,7 +36,7 @@ replica_section = Section(
     Field("not_ready_reason", lambda v: v.not_ready_reason, "Why `ready` is 0; else empty."),
     Field(
         "connected_replicas",
-        lambda v: _names(v, v.status["linked"]),
+        lambda v: names(v, v.status["linked"]),
         "This replica, and those to which it has both connections. They may not answer.",
     ),
     Field(

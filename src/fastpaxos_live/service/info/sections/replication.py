@@ -7,7 +7,7 @@ from ....host.transfers import Progress
 from ...topology import shard_id
 from ..fields import Field, Fields, Section
 from ..view import View
-from .common import _by, _constants
+from .common import by, constants
 
 
 def _of_follower(*fields: Field) -> list[Field]:
@@ -77,7 +77,7 @@ replication_section = Section(
             lambda v: None if v.master else v.masterless_s,
             "For how long the link has been `down`, and only then; -1 if it was never `up`.",
         ),
-        *_constants(slave_priority=100, slave_read_only=1, replica_announced=1),
+        *constants(slave_priority=100, slave_read_only=1, replica_announced=1),
     ),
     Field(
         "connected_slaves",
@@ -104,14 +104,14 @@ replication_section = Section(
     ),
     Field("failover_error", lambda v: v.failover[1].replace(",", ""), "Why the last FAILOVER failed, or nothing."),
     Field("master_replid", lambda v: shard_id(v.cell), "The id of the cell as a shard."),
-    *_constants(master_replid2="0" * 40),
+    *constants(master_replid2="0" * 40),
     Field(
         "master_repl_offset",
         lambda v: v.status["instance_applied"],
         "The same as `instance_applied`.",
         metric="redis_master_repl_offset",
     ),
-    *_constants(
+    *constants(
         second_repl_offset=-1,
         repl_backlog_active=0,
         repl_backlog_size=0,
@@ -122,6 +122,6 @@ replication_section = Section(
         "frames_dropped",
         lambda v: ",".join(f"{reason}={count}" for reason, count in v.drops.items()),
         "Frames from or to peers that this replica has dropped since the start, by reason.",
-        series=(_by("reason", "fastpaxos_frames_dropped_total", lambda v: v.drops),),
+        series=(by("reason", "fastpaxos_frames_dropped_total", lambda v: v.drops),),
     ),
 )

@@ -3,7 +3,7 @@
 from .... import __version__
 from ..fields import Field, Section, Series
 from ..view import View
-from .common import AS_IN_REDIS, _constants
+from .common import AS_IN_REDIS, constants
 
 
 def _cpu(name: str, attribute: str) -> Field:
@@ -92,7 +92,7 @@ server_section = Section(
     Field("server_time_usec", lambda v: v.system.wall_ns() // 1000, AS_IN_REDIS),
     Field("uptime_in_seconds", lambda v: v.uptime_s, AS_IN_REDIS, metric="redis_uptime_in_seconds"),
     Field("uptime_in_days", lambda v: v.uptime_s // 86400, AS_IN_REDIS),
-    *_constants(hz=10, configured_hz=10),
+    *constants(hz=10, configured_hz=10),
     Field("config_file", lambda v: v.cell.path, AS_IN_REDIS),
     Field(
         "log_lines_dropped",

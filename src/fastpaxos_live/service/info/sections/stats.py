@@ -3,7 +3,7 @@
 from ....spec.refusals import LIMITS
 from ..fields import Field, Fields, Section, Series
 from ..view import View, command_calls
-from .common import AS_IN_REDIS, _by, _constants
+from .common import AS_IN_REDIS, by, constants
 
 
 def _denials(name: str, reason: str) -> Field:
@@ -15,7 +15,7 @@ def _denials(name: str, reason: str) -> Field:
 
 
 def _by_command(name: str, column: int) -> Series:
-    return _by("cmd", name, lambda v: {command: row[column] for command, row in command_calls(v).items()})
+    return by("cmd", name, lambda v: {command: row[column] for command, row in command_calls(v).items()})
 
 
 def _commandstats(view: View) -> Fields:
@@ -100,10 +100,10 @@ stats_section = Section(
         "Connections to the client port that were closed because their TLS handshake failed or did not come in time.",
         metric="fastpaxos_tls_clients_dropped_total",
     ),
-    *_constants(sync_full=0, sync_partial_ok=0, sync_partial_err=0),
+    *constants(sync_full=0, sync_partial_ok=0, sync_partial_err=0),
     Field("expired_subkeys", lambda v: v.counts.get("expired_fields", 0), AS_IN_REDIS),
     Field("expired_keys", lambda v: v.counts["expired"], AS_IN_REDIS, metric="redis_expired_keys_total"),
-    *_constants(expired_stale_perc="0.00", expired_time_cap_reached_count=0),
+    *constants(expired_stale_perc="0.00", expired_time_cap_reached_count=0),
     Field("evicted_keys", lambda v: v.counts.get("evicted", 0), AS_IN_REDIS, metric="redis_evicted_keys_total"),
     Field(
         "keyspace_hits",
@@ -141,7 +141,7 @@ stats_section = Section(
         "Connections that were closed since they did not read their pushes.",
         metric="redis_client_output_buffer_limit_disconnections_total",
     ),
-    *_constants(
+    *constants(
         latest_fork_usec=0,
         migrate_cached_sockets=0,
         slave_expires_tracked_keys=0,
@@ -165,7 +165,7 @@ stats_section = Section(
         _refusals,
         "How often [the limit X](limits.md#finding-refusals) has refused a request or a connection, and when last. "
         "Forwarded requests may count at the master.",
-        series=(_by("limit", "fastpaxos_refusals_total", _refusals_of_all),),
+        series=(by("limit", "fastpaxos_refusals_total", _refusals_of_all),),
     ),
 )
 commandstats_section = Section(
@@ -180,7 +180,7 @@ commandstats_section = Section(
             _by_command("redis_commands_total", 0),
             _by_command("redis_commands_rejected_calls_total", 1),
             _by_command("redis_commands_failed_calls_total", 2),
-            _by("cmd", "redis_commands_duration_seconds_total", _seconds),
+            by("cmd", "redis_commands_duration_seconds_total", _seconds),
         ),
     ),
 )
@@ -199,6 +199,6 @@ errorstats_section = Section(
         lambda v: {f"errorstat_{code}": f"count={n}" for code, n in sorted(v.counts["errors"].items()) if n},
         "Error replies with this code, also within the replies to EXEC and FPL.MULTIOP, but not those that a script "
         "catches. Codes that a script makes up count as `OTHER`.",
-        series=(_by("err", "redis_errors_total", lambda v: v.counts["errors"]),),
+        series=(by("err", "redis_errors_total", lambda v: v.counts["errors"]),),
     ),
 )
