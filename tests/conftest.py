@@ -132,7 +132,7 @@ def forked_replicas(request: pytest.FixtureRequest) -> Iterator[None]:
 
     with pytest.MonkeyPatch.context() as patch:
         if not request.node.get_closest_marker("unforked"):
-            patch.setattr("fastpaxos_live.testing.Cell._launch", staticmethod(forking.launch))
+            patch.setattr("fastpaxos_live.testing.Cell.launch", staticmethod(forking.launch))
         yield
 
 

@@ -81,7 +81,7 @@ def docs(
     pictures = root / markdown.PICTURES if (root / markdown.PICTURES).is_dir() else root / "docs"
     if not marked:
         fail(f"{root} has no page with a place for a table", 2)
-    if not allow_busy and (busy := busy_machine.remark(machine.lasting_busy_share())):  # rather than after all measurements
+    if not allow_busy and (busy := busy_machine.remark(machine.lasting_busy_share())):  # not after all measurements
         fail(f"{busy}, so nothing was measured or changed (--allow-busy goes on, and marks the tables)", 1)
     places = [out / "-".join(word.lstrip("-") for word in line if "," not in word) for line in lines]
 

@@ -119,7 +119,8 @@ def _print(result: dict[str, Any], show: Callable[[dict[str, Any], Console], Non
 def _circumstances(error: Exception, logs: str, out: Path) -> Iterator[str]:
     if not logs:  # no cell was running
         return
-    if isinstance(error, _DELAYS) and not isinstance(error, SetupError) and (busy := busy_machine.remark(busy_machine.share())):
+    may_be_delay = isinstance(error, _DELAYS) and not isinstance(error, SetupError)
+    if may_be_delay and (busy := busy_machine.remark(busy_machine.share())):
         yield busy
     with suppress(OSError):
         out.mkdir(parents=True, exist_ok=True)

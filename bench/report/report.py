@@ -345,7 +345,8 @@ def _runs(name: str, kind: Kind, runs: Sequence[Result]) -> Iterator[str]:
                 change, style = _change(kind, values[first], value) if is_compared else ("", "")
                 yield f'<td class="number {style}">{escape(figure_text(value) + change)}'
         yield "\n</table></div></details>\n"
-    rivals = {pair for run in runs for pair in rival_versions(run).items()}  # a product that a run left out is no difference
+    # A product that a run left out is no difference.
+    rivals = {pair for run in runs for pair in rival_versions(run).items()}
     if len({machine_line(run) for run in runs}) > 1 or len(dict(rivals)) < len(rivals):
         rows = [[run_name(run), machine_line(run) + beside(run)] for run in runs]
         yield from _table(Table("These runs differ in machine or versions", ["run", "machine"], rows))

@@ -37,7 +37,7 @@ LIMITS = tuple(BASE.limits().values())
 @pytest.fixture
 def load(tmp_path, capsys, monkeypatch):
     """Return a function that runs the command, and returns its exit code, its result and all that it said."""
-    monkeypatch.setattr(machine, "_busy_share", lambda: 0.0)
+    monkeypatch.setattr(machine, "lasting_busy_share", lambda: 0.0)
     monkeypatch.setattr(machine, "SYNC_SAMPLES", 2)
 
     def run(server, options, address=""):

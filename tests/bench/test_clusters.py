@@ -23,7 +23,7 @@ def test_the_keys_of_a_load_are_those_of_the_first_cell():
 
 def test_counted_cores_are_in_a_cluster(tmp_path, monkeypatch):
     """They refuse keys of other cells, which the driver notices."""
-    monkeypatch.setattr(cost_core, "_own_keys", lambda keys, _: range(keys))
+    monkeypatch.setattr(cost_core, "own_keys", lambda keys, _: range(keys))
     with pytest.raises(LoadError, match="-MOVED"):
         cost_core.measure(ROOT / "src", replace(cost.asked("SET:1x1", keys=10), cells=32), None, tmp_path)
 

@@ -65,7 +65,7 @@ def test_busy_or_partial_results_need_their_flag(faults, share, why, flag, page,
 
 
 def test_docs_does_not_measure_on_a_busy_machine(page, tmp_path, capsys, monkeypatch):
-    monkeypatch.setattr(machine, "_busy_share", lambda: 1.0)
+    monkeypatch.setattr(machine, "lasting_busy_share", lambda: 1.0)
     monkeypatch.delattr(docs, "run")
     assert run("docs", "--only", "stages,tls", "--pages", tmp_path) == 1
     assert "was busy" in capsys.readouterr().err and page.read_text() == OLD

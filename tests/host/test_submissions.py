@@ -10,7 +10,7 @@ from fastpaxos_live.cores import load_core
 from fastpaxos_live.disk.progress import TICKETS_MAX, Moment, Progress
 from fastpaxos_live.embed.driven import Driven
 from fastpaxos_live.embed.submissions import Busy, Submissions
-from fastpaxos_live.spec.formats import ACCEPT, NACK, NOOP, OPERATIONS
+from fastpaxos_live.spec.formats import ACCEPT, ACK, NACK, NOOP, OPERATIONS
 from fastpaxos_live.spec.limits import FRAME_BYTES_MAX, VALUE_BYTES_MAX
 
 Seen = list[tuple[int, bytes]]
@@ -87,6 +87,18 @@ def test_values_come_out_everywhere_in_the_same_order(core: str) -> None:
     for me in cell.ids:  # the values that one member submits keep their order
         own = [value for _, value in cell.seen[1] if value in values[me - 1 :: 3]]
         assert own == values[me - 1 :: 3]
+
+
+def test_a_value_that_reaches_a_master_before_it_serves_is_kept(core: str) -> None:
+    cell = Logs(core).start()
+    for me in cell.ids:
+        cell.submit(me, b"%d" % me)
+    cell.until(lambda: any(one.chosen() for one in cell.replicas.values()))
+    cell.lose = {ACK}  # the epoch has begun, and the entry that raises the level is not chosen
+    cell.run(200_000)
+    assert not any(one.status()["serving"] for one in cell.replicas.values())
+    cell.lose = set()
+    cell.until(lambda: len(cell.out) == len(cell.ids))
 
 
 def test_a_log_is_replayed_to_who_starts_again(core: str) -> None:

@@ -71,7 +71,7 @@ MISTAKES = {
         APPLY, "operation[17] & (FLAG_NX | FLAG_GET) == FLAG_NX", "operation[17] > 0 and not operation[17] & FLAG_GET",
         a_write_with_an_effect_meets_the_assertion_of_the_core),
     "the slot of a futile write is not tested": (
-        FUTILE, " or self.admission._clustering.refusal(operation)", "",
+        FUTILE, " or self.admission.clustering.refusal(operation)", "",
         futile.test_a_poller_is_sent_to_the_owner_of_its_slot),
     "a futile write is answered before it is judged": (
         "reference/replica/admission", "        verdict = self._judge_write(client, bounds)\n",

@@ -9,7 +9,6 @@ from time import monotonic
 cdef enum:
     REPLICAS_MAX = 5
     SLOTS = 4
-    ELECTION_MACHINE = 1
 
 cdef int mutant = 0        # the planted mistake, if the machines have any; 0: none
 

@@ -13,7 +13,7 @@ from .files import TRANSIENT, Directory, LostState
 from .groups import whole_groups
 from .names import META, snapshot_name, snapshots
 from .segments import SEGMENT_HEADER_BYTES, encode_header, file_name, pieces
-from .snapshots import BadSnapshot, handle_of, read_chunks
+from .snapshots import BadSnapshot, handle_in, read_chunks
 
 STEP_BYTES = 256 << 10
 GROUP_BYTES = 4 << 10  # towards STEP_BYTES for each write group, so that a step of small ones is short, too
@@ -104,7 +104,7 @@ def check_snapshot(directory: Directory, meta: Meta, instance: int) -> Iterator[
     """Check the snapshot of that instance."""
     file, done = _Uncached(directory, snapshot_name(instance)), 0
     try:
-        for chunk in read_chunks(file, meta.cell_id, handle_of(file, meta.cell_id), skims=True):
+        for chunk in read_chunks(file, meta.cell_id, handle_in(file, meta.cell_id), skims=True):
             if chunk.end >= done + STEP_BYTES:
                 yield chunk.end - done
                 done = chunk.end

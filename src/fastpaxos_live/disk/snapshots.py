@@ -344,7 +344,7 @@ def _version_of(level: int) -> int:
     return SNAPSHOT_VERSION + level - 1
 
 
-def handle_of(file: Readable, cell_id: int) -> Handle:
+def handle_in(file: Readable, cell_id: int) -> Handle:
     data = file.pread(SNAPSHOT_BYTES, 0)
     if len(data) < SNAPSHOT_BYTES:
         raise BadSnapshot("its header is cut short")
@@ -370,7 +370,7 @@ def read_chunks(
 ) -> Iterator[Chunk]:
     # Yields the chunks of the state, and checks everything up to the end. All of them must be of the sections that are
     # wanted. `alone`: the file must have nothing else. `skims`: see `read_chunk`.
-    if handle_of(file, cell_id) != handle:
+    if handle_in(file, cell_id) != handle:
         raise BadSnapshot("its header has changed")
     digest, at, keys = xxh64(seed=cell_id), SNAPSHOT_BYTES, 0
     for number in range(1 << 32):
@@ -409,7 +409,7 @@ def read_handle(directory: Directory, cell_id: int, instance: int, prefix: str =
     Raises BadSnapshot, and OSError for a temporary lack of resources (TRANSIENT).
     """
     with _opened(directory, prefix + snapshot_name(instance)) as file:
-        handle = handle_of(file, cell_id)
+        handle = handle_in(file, cell_id)
     if handle.instance != instance:
         raise BadSnapshot(f"it shows instance {handle.instance}")
     return handle
@@ -424,7 +424,7 @@ def check_snapshot(
     `wanted` has the sections that the state may have: OF_DATABASES, OF_PROGRAM, or both. With `alone` the file must
     have nothing else, which does no harm. Raises BadSnapshot, OSError.
     """
-    handle = handle_of(file, cell_id)
+    handle = handle_in(file, cell_id)
     for _ in read_chunks(file, cell_id, handle, wanted, alone=alone):
         go_on()
     return handle
@@ -444,7 +444,7 @@ def whole_bytes(file: Readable, cell_id: int, go_on: Callable[[], None]) -> int:
     """
     at = 0
     with suppress(BadSnapshot):
-        handle_of(file, cell_id)
+        handle_in(file, cell_id)
         at = SNAPSHOT_BYTES
         for number in range(1 << 32):
             chunk = read_chunk(file, at, number, cell_id)
@@ -467,7 +467,7 @@ def cell_of(file: Readable) -> int:
     if len(data) < SNAPSHOT_BYTES:
         raise BadSnapshot("it is not a snapshot")
     cell_id = int(_HEAD.unpack(data)[3])
-    handle_of(file, cell_id)
+    handle_in(file, cell_id)
     return cell_id
 
 
@@ -500,7 +500,7 @@ def entries_in(file: Readable, cell_id: int, *, sessions: bool = False, as_store
 
     Their deadlines are wall times, or `as_stored` log times.
     """
-    handle, by = handle_of(file, cell_id), 0 if as_stored else offset_in(file)
+    handle, by = handle_in(file, cell_id), 0 if as_stored else offset_in(file)
     chunks = (chunk for chunk in read_chunks(file, cell_id, handle, OF_DATABASES) if chunk.section == SECTION_ENTRIES)
     parts = ((one.database, one.records, shifted_chunk(one.payload, one.records, by), one.version) for one in chunks)
     try:
@@ -560,7 +560,7 @@ def _members(value: bytes, raw: list[tuple[int, bytes, bytes]]) -> Members:
 
 def load_file(replica: Stores, file: Readable, cell_id: int, step: Callable[[], None] = lambda: None) -> Handle:
     """Load a snapshot into a new replica. Raises BadSnapshot, OSError; then the replica can't be used."""
-    handle = handle_of(file, cell_id)
+    handle = handle_in(file, cell_id)
     replica.load_snapshot(handle.instance, handle.time_ms, handle.epoch, handle.opened)
     _check_keys(file, handle.keys)
     for chunk in _with_state(read_chunks(file, cell_id, handle, OF_DATABASES), handle.keys):

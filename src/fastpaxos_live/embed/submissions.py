@@ -136,7 +136,7 @@ class Submissions:
                 self.on_members(peer, ticket, data[_HEAD.size :])
             if session >> SESSION_BITS or ticket >> TICKET_BITS:
                 continue
-            if master == self._me and epoch == self.progress.epoch:
+            if epoch == self.progress.epoch:  # also before this master serves: the sender would not send it again
                 self._take(session, ticket, data[_HEAD.size :])
         if master != self._master:
             self._master = master

@@ -18,7 +18,7 @@ _HASH, _WAIT = "token_sha256", "token_wait_us"
 
 
 class Death(NamedTuple):
-    """The arguments of the log's `_note_death`."""
+    """The arguments of the log's `note_death`."""
 
     peer: int
     wait_us: int

@@ -394,6 +394,8 @@ class CythonEmitter(Emitter):
         self.line()
         self.line("cdef enum:")
         self.line(f"MACHINES = {len(keys)}", 1)
+        for index, key in enumerate(keys):
+            self.line(f"{key.upper()}_MACHINE = {index}", 1)
         self.line()
         self.line()
         for what, extra in (("step", ", Out *out"), ("candidates", "")):

@@ -1,4 +1,4 @@
-# The parts of `interfaces._ReplicaCluster` that make Python objects.
+# The parts of `interfaces.ReplicaCluster` that make Python objects.
 
 cdef object cluster_state(ReplicaState *replica):
     cdef const Shared *shared = &replica.dbs.shared

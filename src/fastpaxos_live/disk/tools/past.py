@@ -19,7 +19,7 @@ from ..files import Readable
 from ..groups import CHUNK_BYTES, Progress, group_header
 from ..reconstruct import replay_config
 from ..segments import pieces
-from ..snapshots import BadSnapshot, Handle, handle_of, load_file
+from ..snapshots import BadSnapshot, Handle, handle_in, load_file
 from ..undo import Base, Manifest
 
 _SIZE = Struct("<I")  # before each packed entry
@@ -114,7 +114,7 @@ def handle_of(source: Source, base: Base) -> Handle | None:
         return None
     try:
         with closing(source.open_base(base)) as file:
-            return handle_of(file, source.meta.cell_id)
+            return handle_in(file, source.meta.cell_id)
     except (BadSnapshot, FileNotFoundError) as error:
         raise _bad_base(base, error) from None
 
@@ -195,7 +195,7 @@ class Replay:
         replica, cell_id = self.replica, self._meta.cell_id
         try:
             with closing(past.open_base(base)) as file:
-                handle = handle_of(file, cell_id)
+                handle = handle_in(file, cell_id)
                 if handle.instance != base.instance:
                     raise BadSnapshot(f"it has instance {handle.instance}")
                 replica.begin_log(0, handle.instance, handle.history, handle.members)

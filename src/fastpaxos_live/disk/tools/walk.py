@@ -8,7 +8,7 @@ from ...codec.chunks import StoredEntry, entries_of, records_of
 from ...codec.times import shifted, shifted_chunk
 from ...spec.formats import CHUNK_BYTES, FORM_COLLECTION, SECTION_ENTRIES
 from ..files import Readable
-from ..snapshots import OF_DATABASES, Chunk, cell_of, handle_of, offset_in, read_chunk, read_chunks
+from ..snapshots import OF_DATABASES, Chunk, cell_of, handle_in, offset_in, read_chunk, read_chunks
 
 Record = tuple[int, bytes, bytes]  # of a collection: the tree, a key and its value
 
@@ -40,7 +40,7 @@ def _entries(chunk: Chunk, offset_ms: int) -> Iterator[StoredEntry]:
 
 def time_of(file: Readable) -> int:
     """Return the wall time of a snapshot, in ms. Raises BadSnapshot, OSError."""
-    return shifted(handle_of(file, cell_of(file)).time_ms, offset_in(file))
+    return shifted(handle_in(file, cell_of(file)).time_ms, offset_in(file))
 
 
 def walk(file: Readable, *, only_large: bool = False) -> Iterator[Stored]:
@@ -49,7 +49,7 @@ def walk(file: Readable, *, only_large: bool = False) -> Iterator[Stored]:
     from ...reference.store.pieces import raw_records
 
     cell_id, offset_ms = cell_of(file), offset_in(file)
-    handle, pieces = handle_of(file, cell_id), _Pieces(file, cell_id, offset_ms)
+    handle, pieces = handle_in(file, cell_id), _Pieces(file, cell_id, offset_ms)
     for number, chunk in enumerate(read_chunks(file, cell_id, handle, OF_DATABASES), 1):  # the first has the members
         entries = _entries(chunk, offset_ms) if chunk.section == SECTION_ENTRIES else ()
         for index, entry in enumerate(entries):

@@ -9,7 +9,7 @@ import msgspec
 from ...codec.chunks import entries_of
 from ...codec.times import OFFSET_KEY, offset_decode, shifted
 from ...disk.files import Readable
-from ...disk.snapshots import OF_DATABASES, BadSnapshot, check_snapshot, handle_of, read_chunks
+from ...disk.snapshots import OF_DATABASES, BadSnapshot, check_snapshot, handle_in, read_chunks
 from ...disk.tools.past import BadBase, Past, handle_of
 from ...disk.tools.slots import MAP_KEY, Share
 from ...disk.undo import Base
@@ -51,7 +51,7 @@ def copy_base(
         # What counts is the object in the store, which another archiver may have put there.
         try:
             with closing(generation.open_base(stored)) as copy:
-                history = handle_of(copy, generation.cell_id).history
+                history = handle_in(copy, generation.cell_id).history
                 for _ in _checked(copy, generation, beside, read, go_on):
                     pass
         except (BadSnapshot, ValueError, FileNotFoundError) as error:
@@ -75,7 +75,7 @@ def _checked(
 ) -> Iterator[bytes]:
     # Yields the bytes of a snapshot once they are checked. Notes its entries beside the users, and its size.
     at, cell_id = 0, generation.cell_id
-    for chunk in read_chunks(file, cell_id, handle_of(file, cell_id), OF_DATABASES):
+    for chunk in read_chunks(file, cell_id, handle_in(file, cell_id), OF_DATABASES):
         go_on()
         if (chunk.section, chunk.database) == (SECTION_ENTRIES, USERS_AT):
             beside.update((one.key, one.value) for one in entries_of(chunk.payload, chunk.records, chunk.version))

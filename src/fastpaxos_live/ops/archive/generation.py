@@ -12,7 +12,7 @@ import msgspec
 from ... import _core
 from ...disk.datadir import FORMAT, Meta
 from ...disk.groups import Progress
-from ...disk.snapshots import BadSnapshot, Handle, handle_of
+from ...disk.snapshots import BadSnapshot, Handle, handle_in
 from ...disk.tools.past import Span
 from ...disk.undo import Base
 from ...spec.limits import SEGMENT_BYTES
@@ -111,7 +111,7 @@ class Generation:
         """Return the header of a base."""
         try:
             with closing(_BaseFile(self.store, self.path(name), HANDLE_BYTES)) as file:
-                return handle_of(file, self.cell_id)
+                return handle_in(file, self.cell_id)
         except FileNotFoundError:
             raise Missing(f"{name} is missing") from None
         except BadSnapshot as error:

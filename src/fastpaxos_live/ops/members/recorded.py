@@ -12,7 +12,7 @@ from ...config.settings import ROLES
 from ...cores import load_core
 from ...disk.datadir import DataDirError, read_meta
 from ...disk.files import LostState
-from ...disk.snapshots import cell_of, handle_of
+from ...disk.snapshots import cell_of, handle_in
 from ...disk.tools.survey import survey
 from ...host.roster import recall
 from ...peers.seats import Seat, seat_of
@@ -33,7 +33,7 @@ def stored_view(path: Path) -> View:
     else:
         with read(path) as file:
             cell_id = cell_of(file)
-            seats = [*map(seat_of, members_decode(handle_of(file, cell_id).members))]
+            seats = [*map(seat_of, members_decode(handle_in(file, cell_id).members))]
     # A replay has a place for each id that a cell may have.
     seats = [seat for seat in seats if seat.standing != REMOVED and (seat.name or seat.disk_id)]
     if not seats or not all(seat.name and seat.admin for seat in seats):

@@ -33,7 +33,8 @@ def loaded_cell(clients: int, depth: int, command: str, below: Path | None = Non
     if not shutil.which("redis-benchmark"):
         raise CommandFailed("--start needs redis-benchmark (apt-get install redis-tools)")
     with ExitStack() as stack:
-        cell = Cell(stack.enter_context(tempfile.TemporaryDirectory(dir=below)), lease=busy_machine.LEASE, with_parent=True)
+        directory = stack.enter_context(tempfile.TemporaryDirectory(dir=below))
+        cell = Cell(directory, lease=busy_machine.LEASE, with_parent=True)
         cell.launch = launch_traceable  # type: ignore[method-assign]
         logs = cell.log_output = io.StringIO()
         try:

@@ -1,4 +1,4 @@
-"""The reference core's `interfaces._ReplicaCluster`."""
+"""The reference core's `interfaces.ReplicaCluster`."""
 
 from ...interfaces import CellClock, ClusterState, SnapshotStep
 from ...spec import cluster as spec
@@ -48,20 +48,20 @@ class ReplicaCluster(ReplicaState):
     def propose_offset(self, offset_ms: int) -> None:
         if abs(offset_ms) >= FAR_MS:
             raise ValueError("this is no clock offset")
-        self._clustering.propose_offset(offset_ms)
+        self.clustering.propose_offset(offset_ms)
 
     def cluster_map(self) -> bytes:
         return self.dbs.shared.cluster.map
 
     def propose_steps(self, steps: bytes) -> None:
-        self._clustering.propose(steps)
+        self.clustering.propose(steps)
 
     def require_map(self, is_on: bool) -> bool:
-        is_on, self._clustering.needs_map = self._clustering.needs_map, is_on
+        is_on, self.clustering.needs_map = self.clustering.needs_map, is_on
         return is_on
 
     def hold_writes(self, is_on: bool) -> None:
-        self._clustering.holds_writes = is_on and self.log.serving()
+        self.clustering.holds_writes = is_on and self.log.serving()
 
     def begin_export(self, slots: bytes, bytes_max: int) -> bool:
         if len(slots) != spec.SLOTS_OF_CLUSTER:

@@ -46,7 +46,7 @@ class Batches:
         self.operations = 0  # applied
         self.is_disk_lost = False  # the log lacks files, and not space
         self.evict: Callable[[Batch], None] = lambda batch: None  # `Eviction` sets it
-        self._clustering = Clustering(config, log, dbs)
+        self.clustering = Clustering(config, log, dbs)
 
     # --- writes under way
     def is_disk_full(self, more: int = 0, left: int = LEFT_BY_WRITES) -> bool:
@@ -70,7 +70,7 @@ class Batches:
         """Propose the open batch if it has content and the window is not full; return whether it was proposed."""
         batch, log, clock = self.open, self.log, self.clock
         self.seal_at = 0
-        steps = self._clustering.due_bytes(batch)
+        steps = self.clustering.due_bytes(batch)
         if not (batch.count or batch.force or steps or log.wants_value()) or not log.may_propose():
             return False
         if log.applied() < self._lag_at:  # a master that takes over a later write must have applied the bound
@@ -88,7 +88,7 @@ class Batches:
             return False
         self.evict(batch)
         if steps:
-            self._clustering.add_steps(batch)
+            self.clustering.add_steps(batch)
         clock.sealed_ms = clock.stamp_ms()
         value = value_encode(
             self.config["cell_id"], clock.sealed_ms, self.dbs.shared.epoch, batch.count, OPERATIONS,
@@ -127,7 +127,7 @@ class Batches:
             self.open.force = True
 
     def holds_time(self) -> bool:
-        return self._clustering.holds_time(self.clock.master_ms())
+        return self.clustering.holds_time(self.clock.master_ms())
 
     def gap_value(self, before: bytes) -> bytes:
         """Return a no-op for a gap in the log, with the time of the entry before it."""

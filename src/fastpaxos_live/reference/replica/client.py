@@ -211,7 +211,7 @@ class AwaitedKey:
     offered: int = 0  # elements that writes of the open batch add, and for which nobody was woken yet
     joined_by: int = 0  # the serial of its newest waiter
     waiters: int = 0  # of this replica
-    _coming: int = 0  # elements that writes under way add
+    coming: int = 0  # elements that writes under way add
     coming_in: int = 0  # the instance of the last such write
 
 

@@ -70,7 +70,7 @@ class ReplicaState:
         self._resuming = forwarding._resuming = Resuming(forwarding, batches)
         self.admission = admission = Admission(config, clock, log, dbs, scheduler, replies, batches, forwarding)
         admission.memory_used = self.memory_used
-        self._clustering = batches._clustering
+        self.clustering = batches.clustering
         self.limits = ClientLimits(config, clock, clients, replies, forwarding)
         self.pause = Pause(log, clients, replies, batches, forwarding, self.limits)
         self.reads = Reads(config, clock, log, dbs, clients, scheduler, replies, batches, forwarding, admission)
@@ -278,7 +278,7 @@ class ReplicaState:
             self.log.note_master_clock(self.times.ahead_ms())
             self.pushes.has_new_epoch = True
         else:
-            self._clustering.on_deposed()
+            self.clustering.on_deposed()
             self.forwarding.end_marked()
             self.batches.fail_open(MASTER_CHANGED)
             self.reads.fail_held()

@@ -201,7 +201,7 @@ class Waiters:
                     self.due[key] = None
 
     def coming(self, key: AwaitedKey) -> int:
-        return key._coming if self.log.applied() < key.coming_in else 0
+        return key.coming if self.log.applied() < key.coming_in else 0
 
     # --- waking
     def serve(self) -> bool:

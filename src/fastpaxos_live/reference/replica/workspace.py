@@ -77,7 +77,7 @@ class Workspace:
         self._log_ms = 0  # the log time
         self._us: int | None = None  # the microseconds of the request's TIME, once it has asked
         self.next_us: Callable[[int], int] = lambda time_ms: 0  # see `Scripts._next_us`
-        self._driver: Driver | None = None
+        self.driver: Driver | None = None
         self.bar_slots: Callable[[bytes], bytes] = lambda operation: b""  # see `Clustering.bar`
         self.lacks_room: Callable[[int, int], bool] = lambda size, copies: False  # see `Admission.lacks_room`
 
@@ -360,8 +360,8 @@ class Workspace:
             return None
         kind, data = encoded = self._encode(args, resp)
         name, counts = args[0].lower().decode("latin-1"), self._client.counts
-        if kind == CALL and name in ROWS and name != "time" and "noscript" not in ROWS[name].flags and self._driver:
-            return self._ask_driver(self._driver, args, resp)
+        if kind == CALL and name in ROWS and name != "time" and "noscript" not in ROWS[name].flags and self.driver:
+            return self._ask_driver(self.driver, args, resp)
         if error := self._refusal(args, notes=True) or self._bar(name, encoded):
             counts.request(name if name in ROWS else "", True, True)
             self.may_undo |= error.startswith(errors.REFUSALS_BY_LIMITS)

@@ -10,7 +10,7 @@ from ....spec.collections import TREE_MAIN
 from ....spec.formats import CHUNK_BYTES, ENTRY_BYTES, ENTRY_BYTES_1, ENTRY_FORM_AT, FORM_COLLECTION, SECTION_ENTRIES
 from ....spec.limits import DATABASES_MAX, REQUEST_SLACK
 from ...files import Readable
-from ...snapshots import OF_DATABASES, Chunk, cell_of, handle_of, offset_in, read_chunk, read_chunks
+from ...snapshots import OF_DATABASES, Chunk, cell_of, handle_in, offset_in, read_chunk, read_chunks
 from ..slots import share_of
 from ..walk import time_of
 from ._dumps import Batch, from_chunk, records_in
@@ -84,7 +84,7 @@ def batches_in(file: Readable, *, room: int = SHORT_BYTES, only_large: bool = Fa
     cell_id, share = cell_of(file), share_of(file)
     scope = Scope(share.map, time_of(file), offset_in(file), room, only_large)
     pieces = Pieces(file, cell_id, scope.offset_ms)
-    for number, chunk in enumerate(read_chunks(file, cell_id, handle_of(file, cell_id), OF_DATABASES), 1):
+    for number, chunk in enumerate(read_chunks(file, cell_id, handle_in(file, cell_id), OF_DATABASES), 1):
         if chunk.section != SECTION_ENTRIES:
             continue
         at, left, has_keys = 0, chunk.records, chunk.database < DATABASES_MAX

@@ -417,7 +417,7 @@ class KeyReader:
         """Yield these keys, except for those that are gone, and for long strings, which are counted."""
         self._expiry = self._expiry or self._choose_expiry(keys[0])
         types = ask_about(self._server, repeat("TYPE"), keys)
-        known = {b"string"} if self._tally._only_measures else {*_SIZES}
+        known = {b"string"} if self._tally.only_measures else {*_SIZES}
         if not known.issuperset(types):
             wanted = [*map(known.__contains__, types)]
             for key, reply in zip(keys, types, strict=True):
