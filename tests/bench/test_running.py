@@ -178,13 +178,13 @@ def test_a_renewal_does_not_undo_what_an_operator_has_set(running, client, monke
     with ExitStack() as stack:
         cell = RunningCell(stack, Visit(running.addresses(), Login()), lambda line: None)
         cell.try_settings({"batch_bytes": "4096"})
-        measure = cell.driver.measure
+        measure = cell._driver.measure
 
         def briefly(workload, seconds, **options):
             client.config_set("batch_bytes", "8192")
             return measure(workload, 0.05, **options)
 
-        monkeypatch.setattr(cell.driver, "measure", briefly)
+        monkeypatch.setattr(cell._driver, "measure", briefly)
         monkeypatch.setattr(swept, "RENEW_S", 0)
         with pytest.raises(LoadError, match="somebody else"):
             cell.load(plain(1), 20, "reads")

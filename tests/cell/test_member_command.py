@@ -67,7 +67,7 @@ def view(voters: str, learners: str = "", **hosts: str) -> dict:
         | {"standing": "voter" if name in voters else "learner", "connected": True}
         for name in voters + learners
     ]  # fmt: skip
-    return {"members": rows, "master": "a", "has_secret": True, "has_password": True}
+    return {"members": rows, "master": "a", "has_secret": True, "has_password": True, "has_tls": False}
 
 
 @pytest.mark.parametrize(("names", "may_be_empty"), [("a", False), ("ab", False), ("abc", True)])

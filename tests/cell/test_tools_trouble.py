@@ -23,6 +23,7 @@ from fastpaxos_live.cli.application import run
 from fastpaxos_live.disk.snapshots import Entry
 from fastpaxos_live.ops.files import unwinding
 from fastpaxos_live.ops.migrate.entries import Format, lines_of, parse_line
+from fastpaxos_live.ops.migrate.write.keys import write
 from fastpaxos_live.ops.remote.retries import retried
 from fastpaxos_live.server.files import OsFile
 from fastpaxos_live.testing import HOST, Cell, connect, request
@@ -249,11 +250,10 @@ def test_an_import_goes_on_with_the_next_master(
 
 
 def test_an_import_repeats_writes_that_were_refused_for_now(monkeypatch) -> None:
-    importing = import_module("fastpaxos_live.cli.import_")
     target = Mock(at_master=lambda attempt: retried(attempt, lambda failure: None))
     execute = Mock(side_effect=[[b"OK", redis.ResponseError("TRYAGAIN no master")], [b"OK", b"OK"]])
     monkeypatch.setattr("fastpaxos_live.ops.migrate.write.keys.exchange", execute)
-    importing.write(target, [Entry(b"k", b"v")])
+    write(target, [Entry(b"k", b"v")])
     assert execute.call_count == 2
 
 

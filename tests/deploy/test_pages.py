@@ -210,7 +210,7 @@ def test_a_replica_does_nothing_that_the_unit_forbids(site: Site) -> None:
     assert re.findall(r".*EROFS.*", re.sub(r".*__pycache__.*", "", trace)) == []
 
 
-# What the manual of 0.1.0 told its operators to write.
+# A stored configuration with the keys of the first release.
 OLD_CELL = """
 [cell]
 name = "example"

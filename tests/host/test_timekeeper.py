@@ -134,5 +134,5 @@ def test_a_wall_clock_that_fits_tells_how_long_a_copy_was_on_its_way(wall_ms, co
     follower = Master({1: wall_ms})
     follower.advance(1)
     sent_ms = Bed.wall_ms(follower) - 150
-    follower.timekeeper.on_facts(Facts(2, wall_ms=sent_ms, clock_ms=sent_ms, clock_number=7), follower.now, 200_000)
+    follower._timekeeper.on_facts(Facts(2, wall_ms=sent_ms, clock_ms=sent_ms, clock_number=7), follower.now, 200_000)
     assert follower.borrowed == [copied_ms]

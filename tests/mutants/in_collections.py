@@ -23,7 +23,7 @@ MUTANTS = (
     _in(
         "replica/batch", "collections", "expired fields are removed before the operations of their log entry",
         "        batch = self.in_flight.pop(instance, None)\n",
-        "        dbs._expire_fields()\n        batch = self.in_flight.pop(instance, None)\n"),
+        "        dbs.expire_fields()\n        batch = self.in_flight.pop(instance, None)\n"),
     _in(
         "store/store", "collections", "a hash outlives its last field",
         "deadline = timed_fields.settle(c, of_key)", "deadline = timed_fields.settle(c, of_key) and of_key"),

@@ -29,7 +29,7 @@ MUTANTS = (
         'self.shared.feed.resume(int.from_bytes(history[:8], "little"))', "pass"),
     _in(
         "store/store", "remove an expired key without an event",
-        "self._shared.feed.add(EVENT_EXPIRED, self.number, key)", "pass"),
+        "self.shared.feed.add(EVENT_EXPIRED, self.number, key)", "pass"),
     _in(
         "replica/feed_readers", "answer a cursor that this replica has not reached",
         "is_behind = feed.end() < watcher.position", "is_behind = False"),

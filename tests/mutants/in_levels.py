@@ -66,7 +66,7 @@ MUTANTS = (
     Mutant(
         "replay the log by the level of its directory", "reference/replica/state",
         "self.dbs.level = max(self.log.level(), ", "self.dbs.level = max(self.log.level_needed(), ",
-        "heavy",
+        "upgrade",
     ),
     Mutant(
         "admit a command above the cell's level", "reference/replica/requests",

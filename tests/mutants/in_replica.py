@@ -163,7 +163,7 @@ MUTANTS = (
     ),
     Mutant(
         "forget what a stream owed at its end", "reference/replica/forward",
-        "            (self._leave if reason == MASTER_CHANGED else self._end)(client, reason)\n",
+        "            (self._leave if reason == MASTER_CHANGED else self.end)(client, reason)\n",
         "            stream.unanswered = 0\n", "partitions",
     ),
     Mutant(

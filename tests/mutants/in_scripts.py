@@ -20,7 +20,7 @@ MUTANTS = (
         "answer a reader at once although it has written", WHEN, " and has_only_read", ""),
     _in(
         "run a reader before the writes of its own pipeline", WHEN, "or not self._may_read(client):",
-        "or client.marks or client.needs & _NEEDS_LONG_STEP:"),
+        "or client.marks or client.needs & NEEDS_LONG_STEP:"),
     _in("run scripts at the time of the last entry", WHEN, "self.clock.master_ms()", "self.clock.time_ms"),
     _in("test watched keys behind the writes of scripts", WHEN, " or batch.count and _watches(client)", ""),
     _in(

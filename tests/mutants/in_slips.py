@@ -28,7 +28,7 @@ MUTANTS = (
         "for each in (seat, *self.configured.values()) if", "for each in (seat,) if"),
     _planted(
         "let a former machine take the seat of its name", "host/roster",
-        "            self._successor = seat\n", "            self._take(theirs)\n"),
+        "            self.successor = seat\n", "            self._take(theirs)\n"),
     _planted(
         "take two backups of one generation for one log", "peers/lineage",
         "return fits and not self.has_other_backup(other)", "return fits"),

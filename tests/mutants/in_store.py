@@ -14,7 +14,7 @@ MUTANTS = (
     ),
     Mutant(
         "refuse writes although eviction makes room", "reference/replica/admission",
-        "return is_full and not self._may_evict()", "return is_full",
+        "return is_full and not self.may_evict()", "return is_full",
         "eviction",
     ),
     Mutant(
@@ -98,7 +98,7 @@ MUTANTS = (
     ),
     Mutant(
         "keep the version when only the deadline changes", "reference/store/store",
-        "deadline_ms, old.form, self._shared.stamp)", "deadline_ms, old.form, old.version)",
+        "deadline_ms, old.form, self.shared.stamp)", "deadline_ms, old.form, old.version)",
         "failover",
     ),
     Mutant(

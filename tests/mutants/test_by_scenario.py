@@ -88,14 +88,14 @@ MISTAKES = {
         FUTILE, " or reads_expired(self.dbs, operation, 0, self.clock.master_ms())", "",
         futile.test_a_lock_that_is_just_due_is_free),
     "a futile write overtakes the entries in flight": (
-        FUTILE, "not scripts._is_drained() or ", "",
+        FUTILE, "not scripts.is_drained() or ", "",
         futile.test_a_pop_does_not_overtake_a_push_whose_client_has_given_up),
     "a futile write overtakes the open batch": (
         FUTILE, "self.admission.batches.open.count or ", "", futile.test_a_push_and_a_pop_of_one_turn_take_one_entry),
     "a futile write is not counted among those of its connection": (
         FUTILE, "client.writes += 1", "pass", futile.test_a_pipeline_with_a_write_gets_an_error_before_its_end),
     "each forwarded write may be futile": (
-        FUTILE, " and (not client.peer or client.needs & _NEEDS_TRIES > 0)", "",
+        FUTILE, " and (not client.peer or client.needs & NEEDS_TRIES > 0)", "",
         futile.test_a_forwarded_pop_and_a_write_behind_it_outlast_their_master),
     "an early reader misses a key whose renewal is in flight": (
         WORKSPACE, "return self._has_seen_time or self._has_met_due", "return self._has_seen_time",
@@ -160,13 +160,13 @@ MISTAKES = {
         "elif not self.log.serving() and (kind := READ_HOOK) is None:",
         lambda core: LATE_READ(core, "the next master")),
     "a master that is elected again goes on with old streams": (
-        "reference/replica/requests", "self.admission.batches.opened <= client.stream._number", "True",
+        "reference/replica/requests", "self.admission.batches.opened <= client.stream.number", "True",
         resuming.test_a_master_that_is_elected_again_does_not_run_an_old_stream),
     "every unmarked write is sent again": (
-        "reference/replica/marks", "        _, read, kind, _ = stream._kept[0]\n",
-        "        _, read, kind, _ = stream._kept[0]\n"
+        "reference/replica/marks", "        _, read, kind, _ = stream.kept[0]\n",
+        "        _, read, kind, _ = stream.kept[0]\n"
         "        if not read:\n"
-        "            stream._keep(stream._kept[0])\n"
+        "            stream.keep(stream.kept[0])\n"
         "            stream.unanswered += 1\n",
         lambda core: resuming.test_a_refused_write_is_not_done_after_a_later_one(resuming.Failover(core).begin())),
     "PUBLISH is a read": (
@@ -188,17 +188,17 @@ MISTAKES = {
         "spec/acceptor", "max(a.bound, m.now + m.lease))", "m.now + m.lease)",
         tokens.test_the_token_of_one_master_leaves_the_grant_of_the_one_before),
     "a later HELLO proves a death": (
-        "reference/log/paxos", "            self.peers[peer]._reign = 0  # it may be another process\n",
-        "            self._note_death(peer, 0)\n", tokens.test_the_token_of_a_process_says_nothing_of_the_one_before),
+        "reference/log/paxos", "            self.peers[peer].reign = 0  # it may be another process\n",
+        "            self.note_death(peer, 0)\n", tokens.test_the_token_of_a_process_says_nothing_of_the_one_before),
     "a change during a fruitless try wakes nobody": (
         "reference/replica/waiters", "line.empty_at = max(line.empty_at, waiter.tried_at)", "line.empty_at = self.tick",
         lambda core: blocking.test_a_push_that_overtakes_a_fruitless_reply_is_not_missed(
             blocking.Queues(core).ready())),
     "the log alone orders the waiters": (
-        "reference/replica/hints", "if self.clock.now < waiter._yields_until:", "if False:",
+        "reference/replica/hints", "if self.clock.now < waiter.yields_until:", "if False:",
         lambda core: blocking.test_waiters_of_all_replicas_take_turns(blocking.Queues(core).ready(), "mmffo")),
     "a message overtakes the change of users before it": (
-        "reference/replica/pushes", "if not self._held and revision <= self._users_revision():", "if True:",
+        "reference/replica/pushes", "if not self._held and revision <= self.users_revision():", "if True:",
         lambda core: pushes.test_a_message_waits_for_the_users_that_its_master_had(pushes.with_clients(core))),
     "the whole hash of a value that has gone stays in the sum": (
         "reference/store/store", "        self.excess -= entry.excess\n", "",
@@ -210,7 +210,7 @@ MISTAKES = {
         "reference/store/databases", "record.epoch, PHASE_SWEEPING, 1)", "record.epoch, PHASE_SWEEPING, 0)",
         cluster.test_a_restored_cell_serves_no_keys_until_a_step_says_so),
     "a sweep skips expired keys": (
-        "reference/store/store", "if which != _FOREIGN_KEYS and store.visible(key)", "if store.visible(key)",
+        "reference/store/store", "if which != FOREIGN_KEYS and store.visible(key)", "if store.visible(key)",
         cluster.test_a_sweep_also_takes_expired_keys_that_are_not_removed_yet),
     "a sweep deletes in any phase": (
         STEPS, "while cluster.record.phase == spec.PHASE_SWEEPING and at", "while at",

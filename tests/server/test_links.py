@@ -19,7 +19,7 @@ from fastpaxos_live.peers.handshake import (
     handshake_key,
     short_frame,
 )
-from fastpaxos_live.server import links as links_module
+from fastpaxos_live.server.peers import links as links_module
 from fastpaxos_live.server.peers.links import Links
 from fastpaxos_live.spec.formats import CHALLENGE, HELLO
 from fastpaxos_live.testing import HOST, free_ports

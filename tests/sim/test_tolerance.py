@@ -128,7 +128,7 @@ def test_a_clock_that_runs_fast_and_one_that_is_ahead_are_found_by_all() -> None
     cell = Trial(3, [], [])
     master, fast, ahead = cell.ranked
     fast.set_drift(30_000)
-    ahead.set_wall(60_000)
+    ahead.clock.set_wall(60_000)
     cell.run_for(10)
     for node in cell.ranked:
         found = {cause.kind: cause.replicas for cause in node.host.health.assessment().causes}

@@ -30,7 +30,7 @@ class RollCall:
     def __init__(self, terms: Terms, own: Seat, seats: Iterable[Seat]) -> None:
         self.refusals = Refusals()
         self.older = ""  # why this replica must end
-        self._tokens = Tokens()
+        self.tokens = Tokens()
         self._terms = terms
         self._hello = Hello(terms.cell_id, own.id, own.name, 0, {ROLL_CALL: "1"}, level_max=LEVEL_MAX)
         self._seats = {seat.id: seat for seat in seats}

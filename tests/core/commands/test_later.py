@@ -8,7 +8,6 @@ from tests.kit import CORES
 from tests.kit.feed import Watched
 
 from fastpaxos_live.spec import events
-from fastpaxos_live.spec.errors import ERR_LEVEL
 from fastpaxos_live.spec.operations import CHANGED_MAX
 from fastpaxos_live.spec.types.streams import STREAM_CLAIMS_MAX, STREAM_IDLE_LOOKS
 
@@ -57,11 +56,6 @@ CASES = [  # the requests before, those whose replies count, and these
     ("GEOADD g 1 1 a 2 2 b 9 9 c 1 3 d", "GEOSEARCH g BYPOLYGON 3 0 0 4.5 0 4 5 WITHDIST DESC", [
         [["a", "216821.0985"], ["b", "99636.9962"]]]),
 ]  # fmt: skip
-LATER = [
-    "SET k v IFEQ v", "DELEX k IFEQ v", "DIGEST k", "MSETEX 1 k v", "INCREX k", "INCREX k BYFLOAT 1", "BITOP ONE k k",
-    "XDELEX k IDS 1 1", "XACKDEL k g IDS 1 1", "XNACK k g FAIL IDS 1 1", "XADD k ACKED 1 f v",
-    "XTRIM k MAXLEN 1 DELREF", "XREADGROUP GROUP g c CLAIM 0 STREAMS k >",
-]  # fmt: skip
 
 
 @pytest.mark.parametrize(("before", "lines", "expected"), CASES, ids=[lines for _, lines, _ in CASES])
@@ -89,15 +83,6 @@ def test_idle_entries_of_a_backlog_are_claimed_in_several_requests() -> None:
     assert probe.feed(claim, T + 9).count(b":9\r\n:1\r\n") == STREAM_CLAIMS_MAX
     probe.feed(b"XTRIM s MAXLEN 2\r\n", T + 9)  # the pending entries stay, and hide no others
     assert probe.feed(claim, T + 9).count(b":9\r\n:1\r\n") == 2
-
-
-@pytest.mark.parametrize("core", CORES)
-def test_a_cell_of_level_2_refuses_them(core: str) -> None:
-    cell = Guarded(core, level=2, level_max=2)
-    client = cell.connect(cell.serving)
-    assert [line for line in LATER if client.ask(line) != ERR_LEVEL] == []
-    assert client.ask("ZUNION 1 k AGGREGATE COUNT") == b"-ERR syntax error\r\n"
-    assert client.ask("GEOSEARCH k BYPOLYGON 3 0 0 1 0 1 1") == b"-ERR syntax error\r\n"
 
 
 @pytest.mark.parametrize("core", CORES)

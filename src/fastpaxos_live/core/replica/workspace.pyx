@@ -183,7 +183,7 @@ cdef class Workspace:
         for name, command in COMMANDS.items():
             word = name.encode()
             self.is_barred[1 + (resp_named(word) - resp_commands)] = "noscript" in command.flags.split()
-        self.run_ns, self.step_ns, self.is_overdue = RUN_NS, STEP_NS, (<object>self)._is_late if self.clock else None
+        self.run_ns, self.step_ns, self.is_overdue = RUN_NS, STEP_NS, (<object>self).is_late if self.clock else None
         self.runner = Runner(self, self.options)
         self.uses, self.called = self.runner.uses, self.runner.called
         return 0
@@ -261,7 +261,7 @@ cdef class Workspace:
             self.called.clear()
             self.caught = 0
             if self.is_long:   # a short request rarely needs the clock
-                self._is_late()
+                self.is_late()
             reply = runner_run(self, op)
             if self.caught and reply:
                 count_caught(&self.replica.counts, self.caught, reply, len(reply))
@@ -348,7 +348,7 @@ cdef class Workspace:
         return True
 
     # For the runner.
-    cpdef bint _is_late(self) except -1:
+    cpdef bint is_late(self) except -1:
         clock = self.wall if self.is_long or self.may_be_long else self.clock
         if clock is None:
             return False
@@ -371,7 +371,7 @@ cdef class Workspace:
             self.look_at = self.spent + COST_LOOK
             if self.scratch.memory() + self.scratch.copied > self.memory_max + self.replica.settings.meanwhile_bytes:
                 self.exceed(EXCESS_OF_MEMORY)
-            elif self._is_late():
+            elif self.is_late():
                 self.exceed(EXCESS_OF_TIME)
         return not self.is_exceeded
 
@@ -638,7 +638,7 @@ cdef class Workspace:
         reply = (<object>self.replica.scripts.driver)(args, resp, self.client.login)
         count_request(&self.replica.counts, self.command, reply.startswith(b"-"), False)
         self.note_error(reply)
-        if self._is_late():
+        if self.is_late():
             self.exceed(EXCESS_OF_TIME)
         return reply if self.charge(COST_ANSWER + COST_ANSWER_BYTE * len(reply)) else None
 

@@ -67,7 +67,7 @@ class ReplicaCluster(ReplicaState):
         if len(slots) != spec.SLOTS_OF_CLUSTER:
             raise ValueError("there must be a byte for each slot")
         cluster, export = self.dbs.shared.cluster, Export(slots, bytes_max)
-        if cluster.export is not None or not self.dbs._begin_export(export):
+        if cluster.export is not None or not self.dbs.begin_export(export):
             return False
         cluster.export = export
         return True

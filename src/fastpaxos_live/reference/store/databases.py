@@ -262,7 +262,7 @@ class Databases:
             [entry for number, store in self._used() for entry in store.taken(number)], self.shared.memory)
         return True
 
-    def _begin_export(self, export: Export) -> bool:
+    def begin_export(self, export: Export) -> bool:
         if self.shared.snapshot is not None:
             return False
         stores = [(number, store) for number, store in self._used() if number < DATABASES_MAX]
