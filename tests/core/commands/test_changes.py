@@ -44,9 +44,10 @@ def test_changes_that_do_take_long_are_refused(text: str) -> None:
     assert executed(single("cython"), text).startswith(b"-ERR nothing was done: the request exceeded its budget")
 
 
-def test_a_replay_uses_the_rules_of_each_instance() -> None:
+@pytest.mark.parametrize("core", ["cython", "python"])
+def test_a_replay_uses_the_rules_of_each_instance(core: str) -> None:
     """Below LEVEL_AGGREGATE_COUNT this write is logged, and its effect is an error."""
-    cell, write = single("cython", LEVEL_AGGREGATE_COUNT - 1), b"ZUNIONSTORE %b 1 z AGGREGATE COUNT"
+    cell, write = single(core, LEVEL_AGGREGATE_COUNT - 1), b"ZUNIONSTORE %b 1 z AGGREGATE COUNT"
     cell.ask(1, b"ZADD z 5 a")
     assert cell.ask(1, write % b"early") == b"-ERR syntax error\r\n" and b"early" in cell.log(1)
     cell.more["level_max"] = cell.more["level_stored"] = LEVEL_MAX
