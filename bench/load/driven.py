@@ -110,7 +110,8 @@ class Cores:
         step = reign.step_to(state.State(state.Map("cost", "", 1, ranges, others)))
         master = self._replicas[self.master]
         prefix = "" if hasattr(master, "cluster_state") else "_"
-        master.propose_steps(reign.steps_encode(getattr(master, f"{prefix}cluster_state")(), [step]))
+        propose = getattr(master, "propose_steps" if hasattr(master, "propose_steps") else "_propose_steps")
+        propose(reign.steps_encode(getattr(master, f"{prefix}cluster_state")(), [step]))
         for _ in range(SETTLE_STEPS):
             self._step(START_STEP_US)
         if any(getattr(replica, f"{prefix}cluster_map")() != step.value for replica in self._replicas.values()):

@@ -30,3 +30,19 @@ def test_a_backup_works_and_the_other_tools_name_both_cures(
             said = capsys.readouterr().err
             assert "finish the upgrade with" in said and "stop all replicas" in said, line
             assert said.count("\n") == 1, line
+
+
+@pytest.mark.long
+def test_one_forgotten_replica_does_not_make_a_raised_cell_an_old_one(tmp_path, capsys):
+    envs = dict.fromkeys((1, 2, 3), release_env(RELEASED_LEVELS[1]))
+    with Cell(tmp_path / "cell", env=envs) as cell:
+        assert cell.client(cell.master()).set("k", 1)
+        for i in cell.ids:
+            cell.stop(i)
+        envs[2] = envs[3] = {}
+        cell.start(2, 3)
+        master = cell.master()
+        cell.start(1)
+        run(["status", cell.addresses().split(",")[master - 1]])
+        said = "".join(capsys.readouterr())
+        assert "too old for this cell" in " ".join(said.split()) and "stop all replicas" not in said

@@ -13,6 +13,7 @@ TOPS = PACKAGE, ROOT / "bench"
 
 # Python's own conventions: the methods of named tuples, and compiled modules.
 NOT_PRIVATE = {"_", "_asdict", "_fields", "_make", "_replace", *(path.stem for path in PACKAGE.rglob("_*.pyx"))}
+NOT_PRIVATE |= {"_sock", "_close"}  # of redis-py's connections
 
 
 def is_private(name: str) -> bool:
@@ -20,7 +21,10 @@ def is_private(name: str) -> bool:
 
 
 def defined(tree: ast.AST) -> Iterator[str]:
-    for node in ast.walk(tree):
+    """Yield the names that a module defines. A protocol only declares those of others."""
+    protocols = (one for one in ast.walk(tree) if "Protocol" in map(ast.unparse, getattr(one, "bases", ())))
+    declared = {node for one in protocols for statement in one.body for node in ast.walk(statement)}
+    for node in set(ast.walk(tree)) - declared:
         if isinstance(node, ast.FunctionDef | ast.AsyncFunctionDef | ast.ClassDef):
             yield node.name
         elif isinstance(node, ast.Name) and isinstance(node.ctx, ast.Store):

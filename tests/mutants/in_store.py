@@ -19,7 +19,7 @@ MUTANTS = (
     ),
     Mutant(
         "let writes in flight take a cache above its ceiling", "reference/replica/admission",
-        "if self._meets_ceiling(client):", "if False:",
+        "if self.meets_ceiling(client):", "if False:",
         "tight_cache",
     ),
     Mutant(

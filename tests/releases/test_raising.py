@@ -15,7 +15,10 @@ from tests.releases.test_stored import served
 
 from fastpaxos_live.disk.datadir import format_of
 from fastpaxos_live.embed import Log
-from fastpaxos_live.spec.levels import LEVEL_MIN
+from fastpaxos_live.peers.handshake import Hello, Inquiry, Terms
+from fastpaxos_live.peers.roll_call import RollCall
+from fastpaxos_live.peers.seats import Seat
+from fastpaxos_live.spec.levels import LEVEL_MAX, LEVEL_MIN
 from fastpaxos_live.testing import HOST, Cell, free_ports, listens, wait_until
 
 
@@ -55,6 +58,15 @@ def test_a_lone_replica_waits_and_changes_no_file(tmp_path):
         assert formats(cell) == [format_of(LEVEL_MIN)] * 3 and not [*cell.directory.glob("r*/lost.*")]
 
 
+@pytest.mark.parametrize("has_data", [False, True])
+def test_a_member_that_joined_unnoticed_ends_the_roll_call_once_it_runs(has_data):
+    seats = [Seat(id, f"r{id}") for id in (1, 2, 3)]
+    roll = RollCall(Terms(77, ("r1", "r2", "r3"), b"key", {}), seats[2], seats)
+    with pytest.raises(Inquiry):
+        roll.accept(Hello(77, 4, "r4", 1, {}, begun=has_data, level=5, level_max=LEVEL_MAX))
+    assert roll.has_majority() == has_data
+
+
 def test_a_lost_disk_counts_for_the_roll_call_and_rebuilds(tmp_path):
     cell, keys = stored(tmp_path, 1, restarts=True)
     shutil.rmtree(cell.data(1))
@@ -88,8 +100,11 @@ def test_what_the_first_release_has_restored_outranks_no_raised_cell(tmp_path):
         cell.kill(3)
         shutil.rmtree(cell.data(3))
         first = release_env(RELEASED_LEVELS[1])
-        words = "restore", tmp_path / "one.backup", "--config", cell.config, "--name", "r3"
+        (elsewhere := tmp_path / "elsewhere").mkdir()
+        shutil.copy(cell.config, elsewhere / "cell.toml")
+        words = "restore", tmp_path / "one.backup", "--data", elsewhere, "--discard-newer"
         subprocess.run(command(*words), env=os.environ | first, check=True)
+        shutil.move(next(elsewhere.glob("r3*")), cell.data(3))
         cell.start(3)
         wait_until(lambda: cell.revive() or [*cell.data(3).glob("lost.*")], "r3 to give way")
         wait_until(lambda: cell.revive() or cell.info(3)["voting"], "its vote")

@@ -85,7 +85,7 @@ def test_the_log_must_state_the_level(values: list[bytes], problem: str) -> None
 
 
 def test_a_master_that_is_deposed_in_its_first_turn_may_found_the_cell(monkeypatch: pytest.MonkeyPatch) -> None:
-    world, end = Case(0, plan="compaction", seconds=2, only=(), settings=(("clients", 1),)).world(), Node._end
+    world, end = Case(0, plan="compaction", seconds=2, only=(), settings=(("clients", 1),)).world(), Node.end_turn
     stalled: list[Node] = []
     after: list[tuple[bool, int]] = []
 
@@ -102,7 +102,7 @@ def test_a_master_that_is_deposed_in_its_first_turn_may_found_the_cell(monkeypat
                 other.pause(5 * world.plan.lease_us)  # or the next master would found the cell first
             world.after(4 * world.plan.lease_us, end_late, node)
 
-    monkeypatch.setattr(Node, "_end", stall_the_first_master)
+    monkeypatch.setattr(Node, "end_turn", stall_the_first_master)
     assert world.run().violation is None
     assert after == [(False, LEVEL_MAX)]
 

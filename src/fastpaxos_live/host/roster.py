@@ -56,7 +56,7 @@ class Follows(Protocol):
     def highest(self) -> int: ...
     def incarnation(self) -> int: ...
     def durable_position(self) -> int: ...
-    def _appended_position(self) -> int: ...
+    def appended_position(self) -> int: ...
 
 
 class _Witness(NamedTuple):
@@ -261,7 +261,7 @@ class Roster:
         """Return whether a process that answers at this address, and under this name, is that member."""
         return id in self.seats and self.seats[id].name == name and address not in self.former
 
-    def _is_outvoted(self, hello: Hello, kind: Dispute | None, is_found: bool) -> bool:
+    def is_outvoted(self, hello: Hello, kind: Dispute | None, is_found: bool) -> bool:
         """Note the lineage of a peer; return whether this replica must give up its own for it, by a majority.
 
         That is a majority of its own voters, unless the peer was recovered: a drill may have copies of all. But a cell
@@ -330,7 +330,7 @@ class Roster:
 
         return _has_majority(seats, shows)
 
-    def _give_way(self, theirs: Membership | None) -> None:
+    def give_way(self, theirs: Membership | None) -> None:
         """Take the members of the lineage for which this replica gives up its log, for its next process."""
         self.known = theirs if theirs is not None and theirs.named(self.name) else None
         self._has_given_way = True
@@ -351,7 +351,7 @@ class Roster:
         if polled == self._polled or self._has_given_way:
             return
         if has_changed := self._polled is not None and polled[:2] != self._polled[:2]:
-            self._in_force_at = log._appended_position()
+            self._in_force_at = log.appended_position()
         self._polled, value = polled, log.members()
         self._in_force = [seat_of(member) for member in members_decode(value)]
         self._founding = founding_of(value)
@@ -365,7 +365,7 @@ class Roster:
             self._take(Membership(meta.generation, polled[1], tuple(self._in_force), founders, self._founding))
         self._publish()
 
-    def _is_durably_applied(self) -> bool:
+    def is_durably_applied(self) -> bool:
         """Return what to tell peers. A removed voter stops on this word, so a restart must not need it again."""
         return self.is_applied and self._log.durable_position() >= self._in_force_at
 
@@ -385,7 +385,7 @@ class Roster:
         newest = max(filter(None, (self.known, theirs)), key=lambda each: each[:2])
         if (seat := newest.named(self.name)) is not None and seat.id == self._own and self._has_lost(seat, newest):
             if is_at(seat, self.configured.values(), self.known) or not self._log.highest():
-                self._give_way(newest)
+                self.give_way(newest)
                 raise Forgotten(_SEAT_LOST)
             self.successor = seat
         else:

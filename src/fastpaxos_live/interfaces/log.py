@@ -193,7 +193,7 @@ class LogInterface(Protocol):
     def durable_position(self) -> int:
         """Return the position up to which the log is known to be durable."""
 
-    def _appended_position(self) -> int:
+    def appended_position(self) -> int:
         """Return a position that `durable_position` reaches once all that was appended so far is durable."""
 
     def limit_log(self, position: int, end: int = 0) -> None:

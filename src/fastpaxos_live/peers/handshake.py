@@ -102,9 +102,9 @@ class Seating(Protocol):
     def meet(self, peer: int, epoch: int) -> None: ...
     def is_member_at(self, id: int, name: str, address: str) -> bool: ...
     def is_outnumbered(self, rival: "Hello", kind: Dispute) -> bool: ...
-    def _is_durably_applied(self) -> bool: ...
-    def _is_outvoted(self, hello: "Hello", kind: Dispute | None, is_found: bool) -> bool: ...
-    def _give_way(self, theirs: Membership | None) -> None: ...
+    def is_durably_applied(self) -> bool: ...
+    def is_outvoted(self, hello: "Hello", kind: Dispute | None, is_found: bool) -> bool: ...
+    def give_way(self, theirs: Membership | None) -> None: ...
 
 
 def handshake_key(cell_id: int, secret: bytes | None) -> bytes:
@@ -428,7 +428,7 @@ class Greeter:
         lines |= {FSYNC_LOGGED: "1"} if self.is_fsync_logged() else {}
         hello = Hello(terms.cell_id, self._own, self._name, self._incarnation, lines, members=self._known())
         if self._roster is not None and hello.members is not None:
-            hello = hello._replace(is_applied=self._roster._is_durably_applied())
+            hello = hello._replace(is_applied=self._roster.is_durably_applied())
         if self._notes is None:
             return hello
         notes, levels = self._notes, self._levels()
@@ -518,7 +518,7 @@ class Greeter:
             kind = Dispute.RECOVERED
         if roster is None:
             notes.check_majority(hello.replica, hello.incarnation > 0 and hello.begun, past, len(self._terms.names))
-        is_outvoted = roster is not None and roster._is_outvoted(hello, kind, is_found)
+        is_outvoted = roster is not None and roster.is_outvoted(hello, kind, is_found)
         if kind is None:
             return
         has_same_members = self._lists_same_members(hello)
@@ -527,7 +527,7 @@ class Greeter:
         # One member is enough for a recovery, so it must not be that of a second cell with an old file.
         if is_outvoted or kind is Dispute.RECOVERED and not is_rival and is_found and has_same_members:
             if roster is not None:
-                roster._give_way(hello.members)
+                roster.give_way(hello.members)
             raise Forgotten(LOST[kind] + advice)
         self._check_settings(hello)
         if kind is Dispute.RECOVERED and hello.replica in self._seats():
@@ -546,7 +546,7 @@ class Greeter:
         if self._roster is None or not self._roster.is_outnumbered(hello, kind):
             return
         if kind is Dispute.ABANDONED and not (notes.begun() and notes.log.incarnation()):
-            self._roster._give_way(hello.members)
+            self._roster.give_way(hello.members)
             raise Forgotten("lost state: this disk was copying a recovered log, and the cell went on without that")
         self._on_outnumbered(OUTNUMBERED[kind])
 

@@ -35,7 +35,8 @@ class RollCall:
         self._hello = Hello(terms.cell_id, own.id, own.name, 0, {ROLL_CALL: "1"}, level_max=LEVEL_MAX)
         self._seats = {seat.id: seat for seat in seats}
         self._present = {own.id}
-        self._has_risen = False  # the members may have changed since, so one peer that says so is enough
+        # A peer with data has ended its own roll call. That is enough: it may know of a change of the members.
+        self._is_decided = False
 
     def missing(self) -> list[Seat]:
         """Return the members that have not answered."""
@@ -44,7 +45,7 @@ class RollCall:
     def has_majority(self) -> bool:
         """Return whether enough have answered for the cell to be raised."""
         voters = {id for id, seat in self._seats.items() if seat.is_voter}
-        return self._has_risen or 2 * len(voters & self._present) > len(voters)
+        return self._is_decided or 2 * len(voters & self._present) > len(voters)
 
     def call(self, peer: int, channel: int, counter: int, nonce: bytes) -> Handshake:
         """See `Greeter.call`."""
@@ -71,5 +72,5 @@ class RollCall:
                 self.older = self.older or problem * is_member
             else:
                 self._present |= {hello.replica} if is_member else set()
-                self._has_risen |= hello.level >= LEVEL_MIN
+                self._is_decided |= hello.begun
         raise Inquiry("this replica only calls the roll")

@@ -87,7 +87,7 @@ class Engine(Protocol):
     is_late: Callable[[], bool] | None  # says whether that request's time is up; the runner sets it
     is_long: bool  # that request runs in a long step; the runner sets it
     called: set[bytes]  # gets the name of each function that runs, in lower case; the runner sets it
-    _must_pause: Callable[[], bool]  # asked between the stored libraries that run again; see ERR_RELOADING
+    must_pause: Callable[[], bool]  # asked between the stored libraries that run again; see ERR_RELOADING
 
     def run(self, args: list[bytes], view: View) -> Outcome:
         """Execute a request, whose name comes first, as the client wrote it. Only its arity was checked.

@@ -168,7 +168,7 @@ class Runner:
     def script(self, words: list[bytes]) -> bytes:
         if self._engine is None:
             self._engine = new_engine(**self._options)
-            self._engine._must_pause, self._engine.called = self._must_pause, self.called
+            self._engine.must_pause, self._engine.called = self._must_pause, self.called
         workspace = self._workspace
         # At its last try a new library has the interpreter's own limit, in processor time, and not a long step's.
         has_own_limit = words[0].upper() == b"FUNCTION" and (workspace.is_long or not workspace.may_be_long)

@@ -300,7 +300,7 @@ cdef class LogInterface:
     def durable_position(self) -> int:
         return log_durable_position(self.log)
 
-    def _appended_position(self) -> int:
+    def appended_position(self) -> int:
         return log_appended_position(self.log)
 
     def levels(self):

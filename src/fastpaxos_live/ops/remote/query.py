@@ -92,6 +92,7 @@ class Asker:
         self._connections: dict[Address, redis.Redis] = {}
         self._pool = ThreadPoolExecutor(REPLICAS_MAX + 1, thread_name_prefix="ask")  # and one for `begin`
         self.errors: dict[Address, str] = {}  # why the last query there failed
+        self._raised: set[str] = set()  # the names of cells that have shown a level that serves
         self._refusals: dict[Address, str] = {}  # the same, if that was the user
 
     def ask(self, address: Address) -> Info | None:
@@ -108,6 +109,11 @@ class Asker:
             return None
         if "replica_role" not in info:
             self.errors[address] = "not a fastpaxos-live replica"
+            return None
+        if info.get("level", 1) >= LEVEL_MIN:
+            self._raised.add(info["cell"])
+        elif info["cell"] in self._raised and info.get("level_supported", 1) < LEVEL_MIN:
+            self.errors[address] = "its release is too old for this cell: start it with this one"
             return None
         refuse_old_cell(address, info)
         for observe in observers:

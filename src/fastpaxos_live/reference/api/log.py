@@ -182,8 +182,8 @@ class LogInterface:
     def durable_position(self) -> int:
         return self.log.durable_position()
 
-    def _appended_position(self) -> int:
-        return self.log._appended_position()
+    def appended_position(self) -> int:
+        return self.log.appended_position()
 
     def levels(self) -> interfaces.Levels:
         log = self.log

@@ -626,7 +626,7 @@ class PaxosLog:
     def durable_position(self) -> int:
         return self.disk.durable_position
 
-    def _appended_position(self) -> int:
+    def appended_position(self) -> int:
         return self.disk.base + self.disk.size
 
     def is_late(self) -> bool:
@@ -708,7 +708,7 @@ class PaxosLog:
             number=r.number if r.state != M.REIGN_IDLE else a.promised,
             promised=a.promised,
             chosen=a.chosen,
-            position=self._appended_position(),
+            position=self.appended_position(),
             granted_us=a.until,
             disk_stalled_us=now - disk.writing_since if disk.is_stalled(now) else 0,
             disk_sync_us=disk.sync_us,

@@ -172,7 +172,7 @@ class Admission:
         self.with_scripts: Callable[[Client], bool | None]  # `Scripts` sets it
         self.delays_scripts: Callable[[Client], bool]  # likewise
         self.may_evict: Callable[[], bool] = lambda: False  # `Eviction` sets it
-        self._meets_ceiling: Callable[[Client], bool] = lambda client: False  # likewise
+        self.meets_ceiling: Callable[[Client], bool] = lambda client: False  # likewise
         self.passes_ceiling: Callable[[Client, list[int], list[int]], bool] = lambda *_: False  # likewise
         self.lacks_slots: Callable[[Client], bool] = lambda client: False  # likewise
         self.wait_at_ceiling: Callable[[Client], bool]  # likewise
@@ -300,7 +300,7 @@ class Admission:
             return _Write.LACKS_MEMORY  # the store is above `maxmemory`, and this write may add to it
         if self._is_too_huge(client):
             return _Write.TOO_HUGE  # its copies in buffers and the log would exceed the container's memory
-        if self._meets_ceiling(client):
+        if self.meets_ceiling(client):
             return _Write.AT_CEILING  # keys must be evicted first, or a cache's table would grow
         if client.needs & (NEEDS_SCRIPT | NEEDS_COPIES):
             return _Write.ON_COPIES  # the log gets what it writes, and not the request itself

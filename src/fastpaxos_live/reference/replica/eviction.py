@@ -67,7 +67,7 @@ class Eviction:
         self._near_at = INSTANCE_MAX  # no database is near its ceiling until `Shared.added` is this
         self._leaving = [(0, 0)] * SLOTS  # by instance: the database of its `_Need`, and the victims from there
         admission.may_evict, self._batches.evict = self.may_help, self.add_victims
-        admission._meets_ceiling, admission.passes_ceiling = self._meets_ceiling, self._passes_ceiling
+        admission.meets_ceiling, admission.passes_ceiling = self._meets_ceiling, self._passes_ceiling
         admission.lacks_slots, admission.wait_at_ceiling = self._lacks_slots, self._wait_at_ceiling
 
     def choose(self, policy: int, revision: int) -> None:

@@ -78,7 +78,7 @@ class Forwarding:
         self.parted = 0  # the stream that has sent parts, and not yet the last frame (parts.py); 0: none
         self.parted_bytes = 0  # of the parts that it has sent
         self.assemblies = [Assembly() for _ in range(REPLICAS_MAX + 1)]  # by origin
-        self._resuming: _Resuming  # the replica sets it
+        self.resuming: _Resuming  # the replica sets it
 
     def _offer(self, peer: int, frame: bytes) -> bool:
         # A replica that has become master sends the rest of its streams to itself.
@@ -182,7 +182,7 @@ class Forwarding:
             return False
         if not busy:
             stream.progress_at, stream.has_new_users, stream.is_long = self.clock.now, False, False
-            stream.number = self._resuming.number_for(master)
+            stream.number = self.resuming.number_for(master)
         if is_exec(client):  # its operation, in arguments that are not too long for a request
             most = min(client.parser.value_bytes_max, VALUE_BYTES_MAX)  # the master may have the lower default
             args = [FORWARDED_EXEC, *(client.data[at : at + most] for at in range(0, len(client.data), most))]
@@ -191,7 +191,7 @@ class Forwarding:
             request = client.waiter.request
         stream.add(request, client.database)
         if stream.number:
-            self._resuming.keep(client, request)
+            self.resuming.keep(client, request)
         if client.marks and client.kind != WATCH:
             self.replies.pushes.note_operation(client, client.data, is_executed=False)
         client.indexed_at = client.followed = 0
@@ -355,14 +355,14 @@ class Forwarding:
 
     def _leave(self, client: Client, reason: int, lost_link: int = 0) -> None:
         # The stream ends because its master may be gone.
-        if not self._resuming.suspend(client, lost_link):
+        if not self.resuming.suspend(client, lost_link):
             self.end(client, reason)
 
     def end(self, client: Client, reason: int) -> None:
         # Requests that were sent have an unknown outcome, unless the log has shown it; the others were not executed.
         self.hang_up(client)
         was_away = client.away()
-        self._resuming.give_up(client)
+        self.resuming.give_up(client)
         if client.stream.unanswered:
             self.replies.fail_unknown(client, reason)
         unsent, client.stream.unsent = client.stream.unsent, 0

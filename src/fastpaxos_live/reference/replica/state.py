@@ -67,7 +67,7 @@ class ReplicaState:
         replies.local.log = log
         self.batches = batches = Batches(config, clock, log, dbs, counts, replies)
         self.forwarding = forwarding = Forwarding(clock, log, clients, scheduler, replies)
-        self._resuming = forwarding._resuming = Resuming(forwarding, batches)
+        self._resuming = forwarding.resuming = Resuming(forwarding, batches)
         self.admission = admission = Admission(config, clock, log, dbs, scheduler, replies, batches, forwarding)
         admission.memory_used = self.memory_used
         self.clustering = batches.clustering

@@ -116,7 +116,7 @@ class LuaEngine:
         self.called: set[bytes] = set()
         self.cost_max = STEPS_MAX * STEP_NS
         self.is_late: Callable[[], bool] | None = None  # in place of `clock` and SECONDS_MAX
-        self._must_pause: Callable[[], bool] = lambda: False
+        self.must_pause: Callable[[], bool] = lambda: False
 
     def run(self, args: list[bytes], view: View) -> Outcome:
         compiled = self._compiled
@@ -128,7 +128,7 @@ class LuaEngine:
         self._compiled = None  # until it has survived the request
         interpreter = compiled.interpreter
         interpreter.steps, interpreter.steps_max, interpreter.is_overdue = 0, self.cost_max // STEP_NS, self.is_late
-        interpreter.deadline, compiled.must_pause, compiled.is_long = 0, self._must_pause, self.is_long
+        interpreter.deadline, compiled.must_pause, compiled.is_long = 0, self.must_pause, self.is_long
         compiled.called = self.called
         try:
             reply = _COMMANDS[args[0].lower()](compiled, args, view)

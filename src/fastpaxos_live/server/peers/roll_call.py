@@ -79,4 +79,4 @@ async def call_roll(
         await links.close()
     if roll.older:
         raise LevelUnsupported(f"{roll.older}. {me.data} is unchanged, so its earlier release can start again")
-    log.info("the next master raises the cell", level=level, to=LEVEL_MIN)
+    log.info("the next master raises the cell", before=level, to=LEVEL_MIN)

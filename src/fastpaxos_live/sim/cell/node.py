@@ -68,7 +68,7 @@ class Node:
     # CPython is slow to find the attributes and methods of an object with more than 30 attributes in its dictionary.
     __slots__ = (
         "__dict__", "_client_side", "clock", "_first_index", "_installed_at", "last_promised", "_paused_at",
-        "_peer_side", "place", "_received", "turns", "watcher", "boots", "damage", "data_dir", "disk",
+        "peer_side", "place", "_received", "turns", "watcher", "boots", "damage", "data_dir", "disk",
         "disk_hangs_until", "disk_hung_at", "disk_slow_until", "down_for_good", "drain", "dying", "effort", "events",
         "founders", "halted", "held_up_us", "host", "id", "is_installed", "kernel", "links", "long_steps", "machine",
         "memory", "non_voting", "note", "notes", "offline", "paused_until", "peers", "program", "refused",
@@ -131,9 +131,9 @@ class Node:
 
     def _reset(self) -> None:
         self.turns.reset()
-        self._peer_side = PeerSide(self.world, self)
-        self._client_side = ClientSide(self.world, self, self._peer_side.outbound)
-        self.peers, self.links = self._peer_side.open, self._client_side.links  # the same dictionaries, for reading
+        self.peer_side = PeerSide(self.world, self)
+        self._client_side = ClientSide(self.world, self, self.peer_side.outbound)
+        self.peers, self.links = self.peer_side.open, self._client_side.links  # the same dictionaries, for reading
         self.drain: Drain | None = None  # it stops, and accepts no connections
         self.halted = False  # it takes no more turns, since its process is about to end
         self.when_ended: list[Callable[[], None]] = []
@@ -174,7 +174,7 @@ class Node:
             self.paused_until = self.world.now
             self.turns.resume()
 
-    def _stall(self, time: int) -> None:
+    def stall_for(self, time: int) -> None:
         self.stalled_until, self.held_up_us = self.world.now + time, max(self.held_up_us, time)
 
     # --- life cycle
@@ -652,22 +652,22 @@ class Node:
         if self.replica is not None and not self.turns.in_turn:
             self.turns.schedule_now()
 
-    def _feed(self, items: list[tuple]) -> None:
+    def feed_turn(self, items: list[tuple]) -> None:
         for item in items:
             kind = item[0]
             if kind == "feed_peer":  # most are one of these, and a call with a fixed number of arguments is much faster
-                self._peer_side.on_data(item[1], item[2], item[3])
+                self.peer_side.on_data(item[1], item[2], item[3])
             elif kind == "feed_client":
                 self._client_side.on_data(item[1], item[2])
             elif kind == "feed_frame":
-                self._peer_side.on_frame(item[1], item[2])
+                self.peer_side.on_frame(item[1], item[2])
             else:
                 HANDLERS[kind](self, *item[1:])
             if self.replica is None:
                 return  # it found its log damaged
         items.clear()
 
-    def _end(self, boot: int, wall: int) -> None:
+    def end_turn(self, boot: int, wall: int) -> None:
         replica, turns = self.replica, self.turns
         if replica is None:
             return
@@ -747,7 +747,7 @@ class Node:
         """Send the output of the turn; return False if the process died on the way."""
         world, replica = self.world, self.replica
         peers = replica.drain_peers()
-        outputs = self._peer_side.outbound.drain(peers, boot) if peers else []
+        outputs = self.peer_side.outbound.drain(peers, boot) if peers else []
         group = replica.drain_disk()
         if group is not None:
             self.note(world.now, self.id, t.TO_DISK, group[0], group[2], group[1])
@@ -787,11 +787,11 @@ class Node:
 
 
 HANDLERS: dict[str, Callable[..., None]] = {
-    "open_peer": lambda node, *item: node._peer_side.on_open(*item),
-    "feed_peer": lambda node, *item: node._peer_side.on_data(*item),
-    "feed_frame": lambda node, *item: node._peer_side.on_frame(*item),
-    "close_peer": lambda node, *item: node._peer_side.on_close(*item),
-    "token": lambda node, *item: node._peer_side.on_token(*item),
+    "open_peer": lambda node, *item: node.peer_side.on_open(*item),
+    "feed_peer": lambda node, *item: node.peer_side.on_data(*item),
+    "feed_frame": lambda node, *item: node.peer_side.on_frame(*item),
+    "close_peer": lambda node, *item: node.peer_side.on_close(*item),
+    "token": lambda node, *item: node.peer_side.on_token(*item),
     "open_client": lambda node, *item: node._client_side.on_open(*item),
     "feed_client": lambda node, *item: node._client_side.on_data(*item),
     "close_client": lambda node, *item: node._client_side.on_close(*item),

@@ -23,7 +23,7 @@ class Seated(Process, Protocol):
     """What a change of members affects in a node."""
 
     sure: bool
-    _peer_side: PeerSide
+    peer_side: PeerSide
 
     def is_member(self) -> bool: ...
     def start(self) -> None: ...
@@ -103,7 +103,7 @@ class Place:
         roster = node.host.roster
         self._world.members.hear(roster.known)
         for conn in [*node.peers.values()]:
-            node._peer_side.close_unless_kept(conn)
+            node.peer_side.close_unless_kept(conn)
         if roster.is_managed and node.id in self._world.network.started:
             self._world.network.connect(node.id)
 

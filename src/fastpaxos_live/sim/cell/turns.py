@@ -22,9 +22,9 @@ class Turning(Process, Protocol):
     runtime: VirtualRuntime
     note: Callable[..., None]
 
-    def _stall(self, time: int) -> None: ...
-    def _feed(self, items: list[tuple]) -> None: ...
-    def _end(self, boot: int, wall: int) -> None: ...
+    def stall_for(self, time: int) -> None: ...
+    def feed_turn(self, items: list[tuple]) -> None: ...
+    def end_turn(self, boot: int, wall: int) -> None: ...
 
 
 class Turns:
@@ -104,16 +104,16 @@ class Turns:
         self.received, self.inbox = self.inbox, []
         if self.stall is None:
             if self.received:  # these events show the turn in the trace
-                node._feed(self.received)
+                node.feed_turn(self.received)
             else:
                 node.note(world.now, node.id, t.TURN, boot)
-            node._end(boot, wall)
+            node.end_turn(boot, wall)
             return
         world.trace.event(world.now, node.id, t.CLOCK, boot, wall)
         (time, before), self.stall = self.stall, None
-        node._stall(time)
+        node.stall_for(time)
         if before == "turn":
-            node._feed(self.received)
+            node.feed_turn(self.received)
         world.after(time, self._end_stalled, boots, before)
 
     def _end_stalled(self, boots: int, before: str) -> None:
@@ -124,9 +124,9 @@ class Turns:
             # Clients are read after the clock was: the data that they sent during the stall belongs to this turn.
             self.received += [item for item in self.inbox if item[0] in CLIENT_ITEMS]
             self.inbox = [item for item in self.inbox if item[0] not in CLIENT_ITEMS]
-            node._feed(self.received)
+            node.feed_turn(self.received)
         node.note(self._world.now, node.id, t.TURN, self._clock.boot_us())
-        node._end(self._clock.boot_us(), self._clock.wall_ms())
+        node.end_turn(self._clock.boot_us(), self._clock.wall_ms())
 
     def plan_next(self, boot: int) -> None:
         """Schedule the turn after the one that has ended at `boot`. Raises Violation."""
