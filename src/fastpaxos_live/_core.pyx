@@ -254,7 +254,9 @@ cdef class Replica(LogInterface):
     def push(self, uint32_t conn, bytes data not None) -> int:
         cdef Client *c = self.client(conn)
         cdef bint is_long = len(data) and len(data) + c.accounted > PUSH_BYTES_LONG
-        if is_long and self.state.clients_bytes > self.state.settings.clients_bytes_max:
+        cdef bint lags = c.driver_bytes or buf_size(&c.output) and not c.lists & IN_TOUCHED
+        cdef uint64_t limit = self.state.settings.clients_bytes_max
+        if is_long and self.state.clients_bytes > limit + (0 if lags or len(data) > PUSH_BYTES_LONG else limit // 4):
             replica_cut(&self.state, c)
         return replica_push(&self.state, c, data, len(data))
 

@@ -45,4 +45,4 @@ def test_one_forgotten_replica_does_not_make_a_raised_cell_an_old_one(tmp_path, 
         cell.start(1)
         run(["status", cell.addresses().split(",")[master - 1]])
         said = "".join(capsys.readouterr())
-        assert "too old for this cell" in " ".join(said.split()) and "stop all replicas" not in said
+        assert "tolerates 0 of 1" in said and "stop all replicas" not in said

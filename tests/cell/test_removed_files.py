@@ -245,6 +245,20 @@ def test_a_stop_just_after_a_removal_heals_first(tmp_path, replicas):
         outlasts_a_kill(cell, ["key"])
 
 
+def test_a_directory_that_a_start_would_not_find_takes_no_write(tmp_path):
+    with Cell(tmp_path, 1) as cell:
+        client = cell.client(cell.master())
+        moved = cell.data(1).rename(tmp_path / "moved")
+        shutil.copytree(moved, cell.data(1))
+        wait_until(lambda: "disk_moved" in causes(cell, 1), "the cause", NOTICED_S)
+        with pytest.raises(redis.ResponseError, match="disk lost"):
+            client.set("refused", 1)
+        shutil.rmtree(cell.data(1))
+        moved.rename(cell.data(1))
+        assert run("status", cell.addresses(), "--wait", 30).returncode == 0 and client.set("key", 1)
+        outlasts_a_kill(cell, ["key"])
+
+
 @pytest.mark.long
 def test_a_directory_that_was_renamed_counts_for_no_failure_until_it_is_back(tmp_path):
     with Cell(tmp_path) as cell:

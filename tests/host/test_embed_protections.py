@@ -71,6 +71,10 @@ def remove_directory(folder):
     wait_until(lambda: not shutil.rmtree(folder), "the removal")
 
 
+def replace_directory(folder):
+    shutil.copytree(folder.rename(folder.with_suffix(".old")), folder)
+
+
 def flip_a_value(folder):
     flip(folder / "log.00000000", b"first")
 
@@ -90,6 +94,14 @@ def test_a_member_with_spoiled_files_ends_and_then_rebuilds(start, spoil):
     a.folder.mkdir(exist_ok=True)
     again = start(members, "a")
     wait_until(lambda: again.state == ["first", "second", "third"], "all values")
+
+
+def test_a_member_whose_directory_is_replaced_by_a_copy_ends(start):
+    program = start(addresses("a"), "a", new=True)
+    program.submit("first")
+    replace_directory(program.folder)
+    with pytest.raises(MustRebuild, match="no longer at its path"):
+        stop(program)
 
 
 def test_a_stop_tells_a_sole_member_that_its_log_is_lost(start):

@@ -18,7 +18,7 @@ TURNS_MAX = 1000
 def cell_of(replicas: int) -> CellConfig:
     """Return the configuration of a cell whose client ports begin at 7001."""
     text = config_text(replicas, 7001, FsyncPolicy("always"), cell_id=5)
-    return replace(parse_config(text, Path("/cells/test/cell.toml")), name="test", secret=None)
+    return replace(parse_config(text, Path("/cells/test/cell.toml")), name="test", secret=None, insecure=True)
 
 
 class Solo:

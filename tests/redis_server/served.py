@@ -14,7 +14,7 @@ STEPS_MAX = 20_000
 
 
 def cell_of(replicas: int) -> CellConfig:
-    text = '[cell]\nname = "test"\nid = 9\n'
+    text = '[cell]\nname = "test"\nid = 9\ninsecure = true\n'
     for i in range(1, replicas + 1):
         text += f'[[replica]]\nname = "r{i}"\nclient = "127.0.0.1:{7000 + i}"\n'
         text += f'peer = "127.0.0.1:{8000 + i}"\nadmin = "127.0.0.1:{9000 + i}"\ndata = "r{i}"\n'

@@ -101,7 +101,7 @@ def test_what_the_first_release_has_restored_outranks_no_raised_cell(tmp_path):
         shutil.rmtree(cell.data(3))
         first = release_env(RELEASED_LEVELS[1])
         (elsewhere := tmp_path / "elsewhere").mkdir()
-        shutil.copy(cell.config, elsewhere / "cell.toml")
+        (elsewhere / "cell.toml").write_text(cell.config.read_text().replace(str(cell.directory), str(elsewhere)))
         words = "restore", tmp_path / "one.backup", "--data", elsewhere, "--discard-newer"
         subprocess.run(command(*words), env=os.environ | first, check=True)
         shutil.move(next(elsewhere.glob("r3*")), cell.data(3))

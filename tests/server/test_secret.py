@@ -8,12 +8,14 @@ from threading import Barrier
 from types import SimpleNamespace
 
 import pytest
+import redis
 from structlog.testing import capture_logs
 
 from fastpaxos_live.config.cell import CellConfig, ConfigError, parse_config
 from fastpaxos_live.config.fsync import FsyncPolicy
 from fastpaxos_live.config.secret import cell_secret, is_open_to_others, make_secret, read_secret
 from fastpaxos_live.ops.local.cell import config_text
+from fastpaxos_live.testing import Cell
 
 TEXT = "00112233445566778899aAbBcCdDeEfF" * 2
 
@@ -182,3 +184,12 @@ def test_a_password_needs_a_secret_unless_the_cell_is_insecure() -> None:
     with pytest.raises(ConfigError, match="at the peer port, without the password"):
         cell_secret(cell, new=True)
     assert cell_secret(replace(cell, insecure=True), new=True) is None
+
+
+def test_a_cell_without_a_secret_takes_no_password_at_run_time(tmp_path):
+    with Cell(tmp_path, 1, secret=False) as cell:
+        client = cell.client(cell.master())
+        for rule in (">password", "off"):
+            with pytest.raises(redis.ResponseError, match="needs a secret"):
+                client.execute_command("ACL", "SETUSER", "default", rule)
+        assert client.execute_command("ACL", "SETUSER", "other", "on", ">password")

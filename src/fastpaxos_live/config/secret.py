@@ -44,7 +44,7 @@ def _of_file(cell: CellConfig, new: bool) -> Secret | None:
         if (cell.password or cell.password_file) and not cell.insecure:
             raise ConfigError(
                 "[cell] secret is not set, so any user of this machine could read and write all data at the peer port, "
-                "without the password: add a secret, or allow that with [cell] insecure = true")
+                "without the password: add a secret, or set [cell] insecure = true or FASTPAXOS_INSECURE=true")
         log.warning("[cell] secret is not set: any host that reaches the peer port may act as a replica")
         return None
     if new and may_make_secret(cell) and make_secret(path):

@@ -159,6 +159,7 @@ class Log:
         self._syncs_marks = sync_mark
         if not str(data) or "\0" in str(data):
             raise ValueError(f"{str(data)!r} is no name of a directory")
+        data = Path(data).absolute()  # the program may change its working directory
         self._secret = secret
         self._new = new
         self._on_value = on_value
@@ -167,8 +168,8 @@ class Log:
         self._progress: Progress | None = None  # up to there; a log that is being rebuilt has less for a while
         self._generation = 0  # of the log that the program got values from
         self._config = CellConfig(
-            path=Path(data), name=embedded_name(cell), id=cell,
-            replicas=tuple(_member(id, *member, Path(data)) for id, member in enumerate(members.items(), 1)),
+            path=data, name=embedded_name(cell), id=cell,
+            replicas=tuple(_member(id, *member, data) for id, member in enumerate(members.items(), 1)),
             fsync=parse_fsync(fsync), core=None, redirect="auto", reads="lease", align=GROUP_ALIGN, secret=None,
             limits=Limits(window=WINDOW), lease=Lease(), bootstrap=bootstrap,
         )  # fmt: skip

@@ -186,7 +186,9 @@ class FileWatch(ABC):
     async def _check(self) -> tuple[str, bool]:
         context, healer, healed = self._context, self._healer, self._health.healed
         is_moved, look = await context.run(self._look, self._replica.durable_position(), thread=self.thread)
-        self._note_moved(is_moved)
+        self._health.is_moved = is_moved
+        if is_moved:  # a start would open what is at the path now, and lack all later writes
+            return "its data directory is no longer at its path", True
         if look.lost is not None and await healer.is_current(look.lost, self.thread) and healed == self._health.healed:
             healer.report(look.lost)
         if look.copy is not None and healer.damage is None:
@@ -221,14 +223,6 @@ class FileWatch(ABC):
             self._context.log.warning("a small file was lost, and is healed")
             self._health.healed += 1
         return ""
-
-    def _note_moved(self, is_moved: bool) -> None:
-        if is_moved and not self._health.is_moved:
-            self._context.log.error(
-                "the data directory is no longer at its path: a restart would not find it",
-                directory=self._context.data_dir.directory.path,
-            )
-        self._health.is_moved = is_moved
 
 
 class StoreWatch(FileWatch):

@@ -410,8 +410,8 @@ class _Judge:
                 "disk_healed", NOTE, [id], "{} has healed a damaged file", "check that device: more may follow")
         if facts.is_moved:
             yield self._cause(
-                "disk_moved", PROBLEM, [id], "the data directory of {} is no longer at its path",
-                "put it back, or change `data` in the configuration, before that replica restarts")
+                "disk_moved", PROBLEM, [id], "the data directory of {} is no longer at its path, and takes no writes",
+                "put it back, or change `data` in the configuration and restart that replica")
         if facts.store_bytes_max:
             yield self._cause(
                 "memory_short", WARNING, [id], "{} has less memory left than its limit for data assumes",

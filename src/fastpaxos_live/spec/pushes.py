@@ -35,7 +35,7 @@ NOTICES_MAX = 2048  # in one drain: a few milliseconds of Python
 NOTICES_BYTES_MAX = 64 << 20  # that wait for the driver; with more, all are lost
 NOTICE_BYTES = 24  # counted for each, besides its key and data
 # While all clients exceed their limit, a push ends a connection that would then hold more. Evictions would come too
-# late, since one message may go to thousands.
+# late, since one message may go to thousands. One that has kept up is spared until they exceed it by a quarter.
 PUSH_BYTES_LONG = 128 << 10
 MESSAGES_BYTES = 256 << 10  # after which a frame of messages ends
 HELD_BYTES_MAX = 32 << 20  # of messages that wait for a table of users; with more, all are lost

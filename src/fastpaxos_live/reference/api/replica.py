@@ -173,7 +173,8 @@ class Replica(LogInterface, ReplicaTools, ReplicaCluster):
     def push(self, conn: int, data: bytes) -> int:
         client = self.clients.local[conn]
         is_long = data and len(data) + client.accounted > PUSH_BYTES_LONG
-        if is_long and self.clients.bytes > self.limits.clients_bytes_max:
+        lags, limit = client.output and not client.lists & IN_TOUCHED, self.limits.clients_bytes_max
+        if is_long and self.clients.bytes > limit + (0 if lags or len(data) > PUSH_BYTES_LONG else limit // 4):
             self.limits.cut(client)
         return self.replies.push(client, data)
 

@@ -422,7 +422,7 @@ class Admin(HttpServer):
         if not (reason := self.readiness.why_not(status)):
             return 200, "ok\n"
         outage = assessment_of(status, self.cell, self.readiness.assess).outage
-        return 503, f"{reason}: {outage}\n" if outage else f"{reason}\n"
+        return 503, f"{reason}: {outage}\n".replace(f"{reason}: {reason}", reason) if outage else f"{reason}\n"
 
     def status(self) -> dict[str, Any]:
         """Return the replica's status, with names instead of ids."""

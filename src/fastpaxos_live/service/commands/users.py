@@ -23,6 +23,7 @@ from .introspection import operation_of
 PASSWORD_BITS = 256  # of ACL GENPASS, by default
 PASSWORD_BITS_MAX = 4096
 ENTRIES_SHOWN = 10  # by a plain ACL LOG
+NO_SECRET = "a password needs a secret, or the peer port lets anyone past it: add one, or set [cell] insecure = true"
 NO_FILE = "ERR there is no ACL file: users are replicated, and ACL SETUSER stores each change at once"
 
 
@@ -44,6 +45,9 @@ class UserCommands:
 
         def edit(book: Book) -> None:
             book.change(name, request.args[3:], self._gate.configured)
+            is_closed = name == DEFAULT and not (book.users[name].nopass and book.users[name].is_on)
+            if is_closed and self._system.secret is None and not self._cell.config.insecure:
+                raise BadRule(NO_SECRET)
 
         def log(book: Book, by: dict[str, str]) -> None:
             user = book.users[name]

@@ -40,6 +40,7 @@ def config_of(plan: Plan, own: Settings, cell_id: int, seats: Sequence[Seat]) ->
         fsync=parse_fsync(plan.fsync),
         core=None,
         redirect="auto",
+        insecure=True,
         limits=Limits(window=own.window, batch_bytes=own.batch_bytes, wait_master_ms=plan.wait_master_us // 1000),
         lease=Lease(
             replica_ms=lease_ms(plan.lease_us),
