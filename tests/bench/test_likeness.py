@@ -189,7 +189,7 @@ def test_a_server_is_not_asked_about_the_traffic_of_another(tmp_path, monkeypatc
     """Behind a proxy, or a name with several addresses, the second connection may reach another one."""
     with fresh_redis(tmp_path / "first") as first, fresh_redis(tmp_path / "second") as second, connect(first) as client:
         ports, said = iter((first, second)), []
-        monkeypatch.setattr(sources, "connect_to", lambda _, login: driver.connect(Address(HOST, next(ports)), login))
+        monkeypatch.setattr(sources, "_connect", lambda _, login: driver.connect(Address(HOST, next(ports)), login))
         with sources.hearing(Address(HOST, first), Login(), 0.5, said.append, lambda _: client.get("k"), True) as heard:
             assert heard.traffic.commands and (heard.ask, heard.real) == (None, None) and "another server" in said[0]
 

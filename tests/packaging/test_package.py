@@ -157,8 +157,8 @@ def test_the_extensions_of_the_wheel_pass_the_tests_of_the_core(package: Path, t
 def test_a_cell_of_the_last_release_is_upgraded_to_the_wheel(package, tmp_path, monkeypatch):
     """Under load, with a rollback. The tools run from the wheel, too."""
     monkeypatch.setenv("PYTHONPATH", str(package.parent))
-    with rolling.MixedCell(tmp_path / "cell", [*rolling.COMMITS][-1]) as cell, cell.under_load():
-        assert {cell.info(i)["fastpaxos_version"] for i in cell.ids} == {cell.old}
+    with rolling.MixedCell(tmp_path / "cell") as cell, cell.under_load():
+        assert {cell.info(i)["fastpaxos_version"] for i in cell.ids} == {rolling.OLD}
         rolling.test_upgrade_roll_back_upgrade_and_finish(cell, tmp_path)
         assert f"{package}/_core." in Path(f"/proc/{cell.pid(2)}/maps").read_text()
 
