@@ -71,7 +71,7 @@ def lived(saves, filler=b"v"):
     data_dir = opened(disk, new=True)
     storage = Storage(disk, data_dir.segment_header(), fresh=True)
     data_dir.begin("always", "boot", 1, 0)
-    states, handles, expected = {0: {}, replica.glance()[0]: {}}, [], {}
+    states, handles, expected = {instance: {} for instance in range(replica.glance()[0] + 1)}, [], {}
     for number in range(1, WRITES + 1):
         value = b"%d%s" % (number, filler * random.randrange(600))
         assert cell.ask(1, b"SET key%d %s" % (number % 40, value)) == b"+OK\r\n"

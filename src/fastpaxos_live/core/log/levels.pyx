@@ -11,6 +11,7 @@ cdef struct Levels:
     uint32_t needed     # the highest that the log has had; a master raises the cell to it
     uint32_t supported  # the highest of this program
     uint32_t lowest     # at which it serves
+    int serving_state   # REIGN_SERVING, or no state below that level: `log_serving` is hot, and compares once
     uint32_t stored     # recorded in the directory; 0: the driver records none
     bint is_new_cell    # only epochs and no-ops were applied
 
@@ -22,6 +23,7 @@ cdef void levels_init(Log *log) noexcept nogil:
     log.levels.needed = log.levels.stored if log.levels.stored else 1
     log.levels.supported = log.peers[log.me].level_max = log.settings.level_max
     log.levels.lowest = <uint32_t>u64_min(LEVEL_MIN, log.levels.supported)
+    log.levels.serving_state = REIGN_SERVING if log.levels.lowest == 1 else -1
     log.levels.is_new_cell = True
 
 
@@ -38,6 +40,7 @@ cdef void levels_need(Log *log, uint32_t level) noexcept nogil:
 cdef void levels_apply(Log *log, const char *value) noexcept nogil:
     # Apply the level of a members entry.
     log.levels.current = <uint32_t>u64_max(log.levels.current, value_level(value))
+    log.levels.serving_state = REIGN_SERVING if log.levels.current >= log.levels.lowest else -1
     log.levels.is_new_cell = False
     levels_need(log, log.levels.current)
     debug_expect(log.levels.current <= log.levels.needed, b"the level in force must be needed")

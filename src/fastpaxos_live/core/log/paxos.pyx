@@ -233,7 +233,7 @@ cdef uint32_t log_unconfigured_members(Log *log) noexcept nogil:
 
 
 cdef inline bint log_serving(Log *log) noexcept nogil:
-    return log.machines.reign.state == REIGN_SERVING and log.levels.current >= log.levels.lowest
+    return log.machines.reign.state == log.levels.serving_state
 
 
 cdef inline bint log_settled(Log *log) noexcept nogil:
