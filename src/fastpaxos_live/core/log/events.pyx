@@ -24,7 +24,7 @@ cdef int paxos_step(Log *log, const Message *m, const EventSource *source) noexc
     # Feed the event to every machine with a row for it, and execute their actions. Return the last row taken.
     cdef Out out
     cdef Transition t
-    cdef uint32_t index, i, taking = machines_taking(m.type) & ((1 << log.machines_used) - 1)
+    cdef uint32_t index, i, taking = machines_taking(m.type) & log.machines_used
     cdef int row, last = IGNORED
     while taking:
         index = lowest_bit(taking)

@@ -59,7 +59,7 @@ cdef struct Log:
     uint64_t commit_us              # how long a majority took for the last entry of this master
     uint64_t committed_at           # when that was
     # For events.pyx.
-    uint32_t machines_used          # the others take no event
+    uint32_t machines_used          # a bit each; the others take no event
     bint is_started                 # the replay is over, and the clock is set
     Buf held                        # of Held
     Buf offers[SLOTS]               # values that came with promises
@@ -153,6 +153,7 @@ cdef void log_start(Log *log) noexcept nogil:
 cdef void log_note_crash(Log *log, uint32_t partners, uint64_t wait_us) noexcept nogil:
     cdef Message m = paxos_event(log, M_CRASHED)
     m.partners, m.wait = partners, wait_us
+    log.machines_used |= 1 << CRASH_MACHINE
     paxos_step(log, &m, NULL)
 
 

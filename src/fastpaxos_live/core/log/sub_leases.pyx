@@ -17,7 +17,8 @@ cdef void sub_leases_init(Log *log) noexcept nogil:
     cdef Machines *s = &log.machines
     s.sub_lease_wait = s.lease_master // 2
     s.sub_lease = s.sub_lease_wait * s.lease_master // s.lease_grant
-    log.machines_used = MACHINES if log.settings.sub_leases else MACHINES - SUB_LEASE_MACHINES
+    log.machines_used = (1 << (MACHINES if log.settings.sub_leases else MACHINES - SUB_LEASE_MACHINES)) - 1
+    log.machines_used &= ~(1 << CRASH_MACHINE)   # until `log_note_crash`
 
 
 cdef inline uint64_t log_sub_lease_wait(const Log *log) noexcept nogil:

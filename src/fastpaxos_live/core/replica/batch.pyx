@@ -202,9 +202,9 @@ cdef void replica_log_lag(ReplicaState *replica) noexcept nogil:
 cdef void replica_force_expiry(ReplicaState *replica) noexcept nogil:
     # Let an idle master advance the log time, so that expired keys disappear on every replica.
     cdef uint64_t due = db_next_deadline(&replica.dbs)
-    if log_full(&replica.log, VALUE_BYTES) or (due and clustering_holds_time(replica)):
+    if not due or log_full(&replica.log, VALUE_BYTES) or clustering_holds_time(replica):
         return
-    if replica_serving(replica) and replica.now >= replica.expire_at and 0 < due and due <= replica_master_ms(replica):
+    if replica_serving(replica) and replica.now >= replica.expire_at and due <= replica_master_ms(replica):
         debug_expect(replica.dbs.shared.epoch > 0, b"a serving master must have an epoch")
         replica.expire_at = replica.now + replica.settings.log.beat_us
         replica.open.force = True
