@@ -489,7 +489,8 @@ cdef class Replica(LogInterface):
         cdef uint32_t me = replica.settings.log.replica, id
         log_status(&replica.log, &seen)
         ids = range(1, log_replicas(&replica.log) + 1)
-        databases = {number: new_record(interfaces.DatabaseSize, size) for number, size in db_sizes(&replica.dbs).items()}
+        databases = {
+            number: new_record(interfaces.DatabaseSize, size) for number, size in db_sizes(&replica.dbs).items()}
         timed_hashes = {}
         for number in databases:
             timed_hashes[number] = replica.dbs.of[<uint32_t>number].by_field.sum.count

@@ -354,5 +354,6 @@ cdef class LogInterface:
             for i, name in enumerate(SNAPSHOT_NAMES):
                 if t.before[i] != t.after[i]:
                     changed[name] = (t.before[i], t.after[i])
-            rows.append(new_record(interfaces.Transition, (t.now, ROW_NAMES[t.row - 1], MESSAGE_NAMES[t.type], changed)))
+            fields = t.now, ROW_NAMES[t.row - 1], MESSAGE_NAMES[t.type], changed
+            rows.append(new_record(interfaces.Transition, fields))
         return rows

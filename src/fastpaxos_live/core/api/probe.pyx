@@ -289,7 +289,7 @@ cdef class Probe(LogSteps):
         return db_stored(&self.dbs)
 
     def weighed(self) -> tuple:
-        """Return the memory of the store, as `interfaces.Replica.weighed` does, and the part of it that is for tables."""
+        """Return the memory of the store, as `Replica.weighed` does, and the part of it that is for tables."""
         return self.dbs.shared.memory, db_all_weighed(&self.dbs), db_tables_memory(&self.dbs)
 
     # --- the steps of a request, one by one

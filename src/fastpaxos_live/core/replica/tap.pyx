@@ -1,4 +1,4 @@
-# The tap: it shows requests to the driver, and times some of them (interfaces.ReplicaTools). A request that is not wanted
+# The tap: it shows requests to the driver, and times some of them (`ReplicaTools`). A request that is not wanted
 # costs one comparison, of its work with `least`. No clock is read for a timed one: it takes its times from the clocks
 # that the driver feeds anyway.
 
