@@ -26,7 +26,7 @@ FUNCTION_MAX = 70
 # The packages and modules of the project that each may import; the others may import all.
 BOTTOM = {"interfaces", "_core", "reference_core", "cores", "codec", "reference", "spec"}
 MAY_IMPORT = {
-    "interfaces": set(),
+    "interfaces": {"interfaces"},
     "cores": set(),
     "reference_core": {"reference"},
     "generated": set(),
@@ -514,7 +514,7 @@ def test_both_cores_have_the_interface(module: object) -> None:
         asked = public(getattr(interfaces, name))
         assert asked <= public(getattr(module, name))
         if module is _core:
-            assert public(getattr(_core, name)) == asked
+            assert public(getattr(_core, name)) - {"drain_packed_notices"} == asked  # for the compiled pushes
 
 
 def test_the_text_speaks_of_the_project_only() -> None:
