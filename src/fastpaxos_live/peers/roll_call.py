@@ -7,18 +7,11 @@ peers, and changes no file until a majority runs this release, and none that ans
 
 from collections.abc import Iterable
 
-from ..disk.datadir import Meta
-from ..spec.levels import LEVEL_MAX, LEVEL_MIN
+from ..spec.levels import LEVEL_MAX
 from .handshake import ROLL_CALL, Handshake, Hello, Inquiry, Terms, too_old_to_join
-from .lineage import is_recovered
 from .refusals import Refusals
 from .seats import Seat
 from .tokens import Tokens
-
-
-def needs_roll_call(meta: Meta) -> bool:
-    """Return whether a directory with log entries waits for its peers. A freshly recovered one votes alone."""
-    return meta.level < LEVEL_MIN and not (is_recovered(meta.generation) and not meta.lives)
 
 
 class RollCall:

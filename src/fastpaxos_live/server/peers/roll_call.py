@@ -12,7 +12,8 @@ from ...disk.datadir import DataDirError, has_entries, read_meta
 from ...disk.files import LostState
 from ...host.exits import LevelUnsupported
 from ...peers.handshake import Greeter
-from ...peers.roll_call import RollCall, needs_roll_call
+from ...peers.lineage import is_recovered
+from ...peers.roll_call import RollCall
 from ...spec.levels import LEVEL_MIN
 from ..files import ReadOnlyDirectory
 from ..sockets import Binding
@@ -33,7 +34,8 @@ def level_to_raise(cell: CellConfig, name: str) -> int:
         with closing(ReadOnlyDirectory(me.data)) as directory:
             directory.enter(make=False)
             meta = read_meta(directory)
-            is_due = meta.cell_id == cell.id and needs_roll_call(meta) and has_entries(directory)
+            votes_alone = is_recovered(meta.generation) and not meta.lives
+            is_due = meta.cell_id == cell.id and meta.level < LEVEL_MIN and not votes_alone and has_entries(directory)
     except (DataDirError, LostState, OSError):
         return 0  # the start names the cause, or rebuilds
     return meta.level if is_due and len(cell.replicas) > 1 else 0
