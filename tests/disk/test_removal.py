@@ -23,7 +23,7 @@ MAY_DESTROY = {
     "server/peers/watcher.py": {"os.ftruncate"},  # gives its shared memory a size
     "server/unix_socket.py": {"os.unlink"},  # its own socket, or one at which nobody listens
     "ops/local/background.py": {"path.unlink"},  # up.pid
-    "config/secret.py": {"os.unlink"},  # its temporary file
+    "config/durable.py": {"draft.unlink"},  # its temporary file
     "ops/local/cell.py": {"replica.data.unlink", "other.unlink", "unfinished.unlink"},  # a link; copies of cell.toml
 }
 

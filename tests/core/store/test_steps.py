@@ -149,7 +149,7 @@ PLANTED = {
         "reference/store/table",
         "self.swept += self.sweep(FLUSHED_SLOTS)", "self.swept += self.sweep(self.garbage)", FLUSHES),
     "clear at once": (
-        "reference/store/table", "self._shared.garbage += slots", "self._shared.swept += slots", FLUSHES),
+        "reference/store/table", "self.shared.garbage += slots", "self.shared.swept += slots", FLUSHES),
     "finish sweeping with the next new key": (
         "reference/store/store",
         "shared.swept += shared.sweep(SWEPT_SLOTS)", "shared.swept += shared.sweep(shared.garbage)",
