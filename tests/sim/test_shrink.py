@@ -68,7 +68,8 @@ def test_with_nothing_no_fault_and_no_condition_is_left(seed: int) -> None:
     outcome = world.run()
     assert outcome.violation is None
     assert not world.happened
-    assert outcome.faults.keys().isdisjoint(COUNTED)  # it also counts events such as published messages
+    by_checks = {"tail_torn"} if "long_entry" in outcome.faults else set()  # that check crashes the master
+    assert (outcome.faults.keys() - by_checks).isdisjoint(COUNTED)  # it also counts events such as published messages
     assert not conditions(world.plan)
     assert outcome.operations > 50
 
