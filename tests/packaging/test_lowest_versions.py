@@ -28,7 +28,8 @@ def test_the_oldest_dependencies(tmp_path):
     shutil.copytree(ROOT, tree, ignore=shutil.ignore_patterns(".*", "build", "generated", "*.so", "__pycache__"))
     run(sys.executable, "-m", "venv", tmp_path / "venv")
     oldest = [bound.replace(">=", "==") for bound in bounds]
-    run(python, "-m", "pip", "install", "--quiet", "--no-compile", *oldest, "pytest-timeout", *extras["bench"])
+    of_tests = "pytest-timeout", "PyYAML", *extras["bench"]
+    run(python, "-m", "pip", "install", "--quiet", "--no-compile", *oldest, *of_tests)
     run("env", "FPL_QUICK=1", python, "-m", "pip", "install", "-q", "--no-build-isolation", "--no-deps", "-e", tree)
     done = subprocess.run([python, "-m", "pytest", *TESTS], cwd=tree, env=clean(), capture_output=True, text=True)
     assert done.returncode == 0, done.stdout + done.stderr
