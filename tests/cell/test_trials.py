@@ -32,9 +32,12 @@ def client(alone):
 def test_the_master_ends_a_trial_whose_user_is_gone(alone, client):
     client.config_set("batch_requests", 50)
     client.execute_command("ACL", "SETUSER", "tuner", "on", ">word", "+@all")
-    try_for(alone.client(1, username="tuner", password="word"), 2, "fsync", "never", "batch_requests", 1)
+    tuner, tried = alone.client(1, username="tuner", password="word"), ("fsync", "never", "batch_requests", 1)
+    try_for(tuner, 600, *tried)
+    wait_until(lambda: recorded(alone) == ["never"], "the policy")
+    assert instances_for_a_megabyte(client) >= 128
+    try_for(tuner, 1, *tried)
     client.acl_deluser("tuner")
-    assert recorded(alone) == ["never"] and instances_for_a_megabyte(client) >= 128
     wait_until(lambda: recorded(alone) == ["always"], "the end of the trial")
     assert client.config_get("batch_requests") == {"batch_requests": "50"} and not client.info()["settings_of_trial"]
 
