@@ -32,11 +32,11 @@ class Guarded(Cell):
     """Replicas with the commands that Python answers. They take `requirepass` and `sentinel_public`."""
 
     def __init__(self, core: str, password: bytes | None = None, is_public: bool = False, **settings: int) -> None:
-        settings |= {"level_stored": LEVEL_MAX}
+        level = settings["level_stored"] = settings.get("level_max", LEVEL_MAX)
         super().__init__(core, login=configured_login(password), **settings)
         self.services = Services(self, replace(cell_of(len(self.ids)), password=password, sentinel_public=is_public))
         self.serving = self.master()
-        self.until(lambda: all(self[id].levels().current == LEVEL_MAX for id in self.ids))
+        self.until(lambda: all(self[id].levels().current == level for id in self.ids))
 
     def step(self, us: int = 1000) -> None:
         super().step(us)

@@ -16,6 +16,18 @@ MUTANTS = (
         "a follower does not note the keys that it forwards", "reference/replica/forward",
         "if client.marks and client.kind != WATCH:", "if False:"),
     _in(
+        "track only the keys that a script declares", "reference/replica/workspace",
+        "self.reading.note(data)", "pass"),
+    _in(
+        "a follower does not ask for the keys that scripts read", "reference/replica/forward",
+        "STREAM_TRACKED * self.undeclared.are_wanted(client)", "0"),
+    _in(
+        "track a script's keys although later writes are applied", "reference/replica/undeclared",
+        "elif self._log.applied() > instance:", "elif False:"),
+    _in(
+        "keep the cache after a script's reply from the log", "reference/replica/resuming",
+        "self.forwarding.undeclared.invalidate_all(client)", "pass"),
+    _in(
         "a message is sent before its transaction is applied", "reference/replica/admission",
         "        batch.body += self._enter(client, batch, bounds.reply_bytes)[:size]\n",
         "        from ...codec.ops import op_decode, op_parts\n"

@@ -23,6 +23,26 @@ MUTANTS = (
         "tight_cache",
     ),
     Mutant(
+        "evict keys for a table that the victims free", "reference/replica/eviction",
+        "sample.memory + store.freed_by_last(left)", "sample.memory",
+        "eviction",
+    ),
+    Mutant(
+        "list the keys that came after KEYS began", "reference/commands/scan",
+        "if not journal.has(key, listing.begin)]", "]",
+        "swarm",
+    ),
+    Mutant(
+        "miss the keys that went after KEYS began", "reference/store/store",
+        "self._note(key, entry.deadline, ABSENT)", "pass",
+        "swarm",
+    ),
+    Mutant(
+        "go on with KEYS after a flush", "reference/commands/scan",
+        "return self.next > 0 and (", "return False and (",
+        "swarm",
+    ),
+    Mutant(
         "grow the table at once", "reference/store/store",
         "shared.moved += self.move(MOVED_SLOTS)", "shared.moved += self.move(self.old_slots)",
         "swarm",

@@ -11,6 +11,7 @@ from fastpaxos_live.codec.glob import Glob
 from fastpaxos_live.codec.reply import bulk
 from fastpaxos_live.host.pushes import audience, hub, tracking
 from fastpaxos_live.host.pushes.patterns import Patterns
+from fastpaxos_live.spec.levels import LEVEL_UNDECLARED
 from fastpaxos_live.spec.pushes import HELD_BYTES_MAX, NOTICES_BYTES_MAX
 from fastpaxos_live.testing import request
 
@@ -181,6 +182,59 @@ def test_an_invalidation_follows_the_reply_that_the_master_owes(cell: Talking) -
     cell.stuck.clear()
     cell.idle()
     assert cell.heard("follower") == bulk(b"old") + invalid(b"k") + bulk(b"new")
+
+
+UNDECLARED = "\"return redis.call('GET', ARGV[1])\" 0 k"
+LIBRARY = "#!lua name=own\nredis.register_function('get', function(_, args) return redis.call('GET', args[1]) end)"
+
+
+@pytest.mark.parametrize("name", ["master", "follower"])
+def test_the_keys_that_a_script_reads_are_tracked_without_a_declaration(cell: Talking, name: str) -> None:
+    cell.ask("at master", f'SET k v; FUNCTION LOAD "{LIBRARY}"')
+    cell.ask(name, "HELLO 3; CLIENT TRACKING ON")
+    twice = [f"EVAL_RO {UNDECLARED}"] * 2  # the second run is that of a known reader
+    for requests in *twice, "FCALL get 0 k", f"MULTI; SET other 1; EVAL {UNDECLARED}; EXEC":
+        assert cell.ask(name, requests).endswith(bulk(b"v"))
+        cell.ask("at other", "SET k v")
+        assert cell.heard(name) == invalid(b"k")
+
+
+@pytest.mark.parametrize("name", ["master", "follower"])
+def test_a_script_that_reads_very_many_undeclared_keys_invalidates_all(cell: Talking, name: str) -> None:
+    cell.ask(name, "HELLO 3; CLIENT TRACKING ON")
+    script = "EVAL \"for i = 1, 100 do redis.call('GET', KEYS[1] or i .. ARGV[1]) end\""
+    assert cell.ask(name, f"{script} 1 {'k' * 1000}") == b"_\r\n"
+    assert cell.ask(name, f"{script} 0 {'k' * 1000}") == b"_\r\n" + ALL_INVALID
+
+
+def test_an_undeclared_key_that_may_have_changed_is_invalidated_after_the_reply(cell: Talking) -> None:
+    cell.ask("master", "SET k old")
+    cell.ask("follower", "HELLO 3; CLIENT TRACKING ON")
+    cell.stuck.add((cell.serving, cell.follower, 1))
+    assert cell.ask("follower", f"EVAL {UNDECLARED}") == b""
+    cell.ask("master", "SET k new")
+    cell.stuck.clear()
+    cell.idle()
+    assert cell.heard("follower") == bulk(b"old") + invalid(b"k")
+
+
+def test_the_reply_of_a_script_that_only_the_log_has_brought_invalidates_all(cell: Talking) -> None:
+    cell.ask("master", "SET k v")
+    cell.ask("follower", "HELLO 3; CLIENT TRACKING ON")
+    cell.hub(cell.follower).tracking.invalidate_all = lambda: None  # a replica that is without a master does so, too
+    cell.stuck.add((cell.serving, cell.follower, 1))
+    assert cell.ask("follower", "EVAL \"redis.call('INCR', 'n') return redis.call('GET', 'k')\" 0") == b""
+    cell.fail_over()
+    cell.idle()
+    assert cell.heard("follower") == bulk(b"v") + ALL_INVALID
+
+
+@pytest.mark.parametrize("core", ["cython", pytest.param("python", marks=pytest.mark.long)])
+def test_below_its_level_a_forwarded_script_invalidates_all(core: str) -> None:
+    cell = Talking(core, level_max=LEVEL_UNDECLARED - 1)
+    cell.open("follower", cell.follower)
+    cell.ask("follower", "SET k v; HELLO 3; CLIENT TRACKING ON")
+    assert cell.ask("follower", f"GET k; EVAL {UNDECLARED}") == 2 * bulk(b"v") + ALL_INVALID
 
 
 @pytest.mark.parametrize("name", ["master", "follower"])

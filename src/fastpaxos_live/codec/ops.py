@@ -13,6 +13,7 @@ from ..spec.operations import (
     LEVELS,
     OP_MULTIOP,
     OP_MULTIOP_RO,
+    OP_SCRIPT,
     OP_SESSION,
     OP_SET,
     OP_TEST,
@@ -24,6 +25,7 @@ from ..spec.operations import (
     WORDS,
 )
 from ..spec.types.hashes import FIELDS_ABSOLUTE, OP_HTTL
+from .integer import parse_integer
 
 DEADLINE_MAX = (1 << 63) - 1  # later ones are cut to this, so that a reply can show them
 
@@ -148,6 +150,16 @@ def part_keys(part: bytes) -> int:
 def op_keys(operation: bytes) -> int:
     """Return the number of keys in an operation, with those of its parts."""
     return sum(map(part_keys, op_parts(operation)))
+
+
+def declared_keys(operation: bytes) -> list[bytes]:
+    """Return the keys that the scripts of an operation name as such."""
+    keys: list[bytes] = []
+    for part in op_parts(operation):
+        words = [word for word, _ in op_decode(part, 0).items] if op_code(part, 0) == OP_SCRIPT else []
+        if len(words) > 3 and words[0].upper().startswith((b"EVAL", b"FCALL")):
+            keys += words[3 : 3 + max(parse_integer(words[2]) or 0, 0)]
+    return keys
 
 
 def op_has(operation: bytes, opcodes: set[int]) -> bool:

@@ -173,10 +173,15 @@ WITH_LEASE = {ACCEPT, HEARTBEAT, LEND, GONE}
 # --- flags of STREAM_DATA
 STREAM_UNMARKED = 2
 """the master does not mark the writes; without this bit it still belongs to the RESP version"""
+STREAM_TRACKED = 12
+"""in place of the first try: the connection is tracked, so the origin wants STREAM_UNDECLARED"""
 
 # --- flags of STREAM_REPLIES
 STREAM_REFUSED = 128
 """the requests without a reply have done nothing"""
+STREAM_UNDECLARED = 64
+"""alone: the payload is no reply, but an EXISTS of the keys that a script has read without declaring them. One without
+keys stands for all. commit = an instance up to which the script has seen all writes"""
 
 # --- flags of FETCHED
 FETCHED_ALL = 0

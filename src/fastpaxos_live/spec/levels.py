@@ -85,3 +85,5 @@ LEVEL_LARGE_VALUES = 7
 """strings and values of hashes may exceed USUAL_VALUE_BYTES_MAX, and frames, write groups and chunks grow with them"""
 LEVEL_CRASHES = 8
 """`meta.json` records a crash of the machine and the absent peers, and votes then name the replicas to wait for"""
+LEVEL_UNDECLARED = 8
+"""the master tells a tracked connection's replica which keys its scripts have read without declaring them"""

@@ -91,6 +91,13 @@ SCAN_STEPS_EACH = 64  # average probe length at which SCAN stops early: only key
 KEYS_SLOTS_MAX = 128 << 10  # KEYS takes steps in a larger table, or fails in a transaction: about 20 milliseconds
 # RANDOMKEY visits no more slots than KEYS_SLOTS_MAX, either.
 KEYS_BYTES_MAX = 4 << 20  # of keys, above which KEYS takes steps or fails, too
+KEYS_RESTARTS_MAX = 2  # after so many, KEYS takes a single step, within the limit of large reads
+# The names that change between the steps of KEYS take a share of their store's memory, within two bounds.
+JOURNAL_SHARE = 4
+JOURNAL_BYTES_MIN = 4 << 20
+JOURNAL_BYTES_MAX = 64 << 20
+JOURNAL_NAME_BYTES = 80  # counted for each name, besides its bytes
+JOURNAL_IDLE_MS = 10_000  # without a step, after which they are dropped: the clients may have gone
 RANDOM_KEYS = 16  # RANDOMKEY chooses among this many neighbours: the first alone is biased by the gap before it
 LCS_WORK_MAX = 4 << 20  # product of the lengths of two values that LCS compares: some milliseconds
 OUTAGE_BYTES_MAX = 512  # of the error for a request that finds no master
@@ -184,8 +191,8 @@ HUGE_ARGUMENT_COPIES = 7  # of the arguments of a script that writes them, which
 GROWN_COPY = 3  # counted for each byte of a copied member: a sorted set has it twice, and nodes add a sixth
 SLOTS_OF_STORE_MIN = 8  # slots of an empty store: it grows with the first few keys, so that every test covers growth
 MOVED_SLOTS = 2  # slots moved from a growing table with each new key: all are moved before the next growth
-SPARSE_SLOTS = 32  # a table with more slots than that for each key shrinks
-SHRUNK_PART = 8  # a table shrinks to 1/8 of its slots. Zeroing these takes a millisecond after ten million keys
+SPARSE_SLOTS = 16  # a table with more slots than that for each key shrinks
+SHRUNK_PART = 4  # a table shrinks to 1/4 of its slots. Zeroing these takes two milliseconds after ten million keys
 SPARSE_MOVED = 40  # slots moved then with each key that comes or goes: all are moved before it grows or shrinks again
 SWEPT_SLOTS = 5  # slots freed from cleared tables with each new key: more than a new key can add
 CREATED_PLACES = 64 << 10  # hash buckets that record when a key was created, for WATCH on missing keys

@@ -16,6 +16,7 @@ CACHING_NONE = 0
 CACHING_NEXT = 1  # the next one follows it
 CACHING_THIS = 2  # this one follows it
 CACHING_PERHAPS = 3  # the oldest outstanding one follows it; that is this one, unless it has failed
+CACHING_OUTDATED = 4  # only in a notice: its keys may have changed since they were read. Without keys: any may have
 
 # Kinds of notices.
 NOTICE_MESSAGE = 0  # was published anywhere in the cell
@@ -43,6 +44,7 @@ REMIND_US = 250_000  # between two frames that repeat the last count of messages
 SUBSCRIPTIONS_MAX = 64 << 10  # of one connection
 SUBSCRIBE_ARGUMENTS_MAX = SUBSCRIPTIONS_MAX + 2  # of one request: libraries renew all at once, or ask PUBSUB NUMSUB
 SUBSCRIBE_BYTES_MAX = 32 << 20  # of these
+UNDECLARED_BYTES_MAX = 64 << 10  # of the keys that a request's scripts read but don't declare; more invalidate all
 TRACKED_KEYS_MAX = 1_000_000  # the default of `tracking-table-max-keys`
 # The default `client-output-buffer-limit` of subscribers, as in Redis.
 SUBSCRIBER_HARD_BYTES = 32 << 20

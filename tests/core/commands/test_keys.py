@@ -1,10 +1,15 @@
-"""KEYS on tables of any size: it takes steps, and other clients have their turns between them."""
+"""KEYS on tables of any size: other clients have their turns between its steps, but it shows one moment."""
+
+from collections.abc import Callable
+from itertools import count
 
 import pytest
 from tests.core.replica.test_transactions import FORWARD, pipeline, talk
 from tests.kit.hand import CLIENT, Cell
 from tests.redis_server.witness import Reader
 
+from fastpaxos_live.reference.commands import scan
+from fastpaxos_live.spec.errors import ERR_KEYS
 from fastpaxos_live.spec.limits import KEYS_BYTES_MAX, KEYS_SLOTS_MAX, WORK_MAX
 from fastpaxos_live.testing import request
 
@@ -109,3 +114,121 @@ def test_steps_of_a_master_that_was_replaced_do_not_count(core: str) -> None:
     cell.replicas[old] = paused
     cell.begin(old, b"?")
     assert cell.keys(old) == [b"a", b"b", b"c", b"d", b"e", b"f"]
+
+
+# --- changes between the steps
+JOBS = range(24)
+
+
+class Busy(Listed):
+    """A cell of one whose KEYS takes about twenty steps. Each job has one key, `ready` at first."""
+
+    def __init__(self, core: str, **more: int) -> None:
+        super().__init__(core, replicas=1, **more)
+        self.populate = f"DEBUG POPULATE {MANY if core == 'cython' else 150}"
+        talk(self, 1, self.populate, *(f"SET job{job}:ready v" for job in JOBS))
+
+    def meanwhile(self, change: Callable[[int], list[str]]) -> bytes:
+        """Return the reply to KEYS of the jobs. In each turn another client sends a transaction."""
+        self.begin(1, b"job*")
+        for turn in count():
+            self.replicas[1].feed_client(OTHER, "\r\n".join(["MULTI", *change(turn), "EXEC", ""]).encode())
+            self.step()
+            if self.is_done(1):
+                assert b"\r\n-" not in self.other and b"\r\n*" in self.other, "some changes have taken effect"
+                return self.replies[1].removesuffix(b"+PONG\r\n")
+            assert turn < 200
+        raise AssertionError
+
+
+@pytest.fixture
+def busy(core: str, monkeypatch: pytest.MonkeyPatch) -> Callable[..., Busy]:
+    for name, value in ("KEYS_SLOTS_MAX", 0), ("SCAN_KEYS_MAX", 8), ("LOOKUP_BYTES", WORK_MAX // 8):
+        monkeypatch.setattr(scan, name, value)  # the reference core would take long for a large table
+    return lambda **more: Busy(core, **more)
+
+
+def jobs_in(reply: bytes) -> list[str]:
+    """Return the state of each job, which must be the same for all."""
+    names = [name.decode().split(":") for name in Reader(reply).next()]  # type: ignore[union-attr]
+    assert sorted(job for job, _ in names) == sorted(f"job{job}" for job in JOBS)
+    return sorted({state for _, state in names})
+
+
+def renamed(turn: int) -> list[str]:
+    return [f"RENAME job{job}:{turn - 1 if turn else 'ready'} job{job}:{turn}" for job in JOBS]
+
+
+def to_and_fro(turn: int) -> list[str]:
+    old, new = ("taken", "ready") if turn % 2 else ("ready", "taken")
+    return [f"RENAME job{job}:{old} job{job}:{new}" for job in JOBS]
+
+
+@pytest.mark.parametrize("change", [renamed, to_and_fro])
+@pytest.mark.parametrize("size", [1, 20_000])
+def test_a_key_that_is_renamed_meanwhile_is_listed_once(busy, change, size):
+    cell = busy()
+    talk(cell, 1, *(f"SETRANGE job{job}:ready {size} v" for job in JOBS))
+    assert len(jobs_in(cell.meanwhile(change))) == 1
+
+
+@pytest.mark.parametrize("change", ["PING", "SET job{}:ready again NX", "PERSIST job{}:ready"])
+def test_keys_that_expire_meanwhile_are_listed_together(busy, change):
+    cell = busy()
+    talk(cell, 1, "MULTI", *(f"PEXPIRE job{job}:ready 12" for job in JOBS), "EXEC")
+    reply = cell.meanwhile(lambda turn: ["INCR n", *(change.format(job) for job in JOBS[::2])])
+    assert jobs_in(reply) == ["ready"]
+
+
+def test_listings_that_overlap_each_show_one_moment(busy):
+    cell, conns = busy(), range(OTHER + 1, OTHER + 4)
+    heard = dict.fromkeys(conns, b"")
+
+    def hear(me, conn, data):
+        if conn in heard:
+            heard[conn] += data
+        else:
+            Busy.hear(cell, me, conn, data)
+
+    cell.hear = hear
+
+    def change(turn):
+        if turn % 3 == 2 and (conn := conns.start + turn // 3) in conns:
+            cell.replicas[1].open_client(conn)
+            cell.replicas[1].feed_client(conn, b"KEYS job*\r\n")
+        return to_and_fro(turn)
+
+    assert len(jobs_in(cell.meanwhile(change))) == 1
+    cell.until(lambda: all(heard.values()))
+    assert [len(jobs_in(reply)) for reply in heard.values()] == [1, 1, 1]
+
+
+def test_a_flush_meanwhile_leaves_no_half(busy):
+    cell = busy()
+    anew = ["FLUSHDB", *(f"SET job{job}:anew v" for job in JOBS)]
+    assert len(jobs_in(cell.meanwhile(lambda turn: anew if turn == 8 else ["INCR n"]))) == 1
+
+
+def swapping(cell: Busy) -> bytes:
+    talk(cell, 1, "SELECT 1", cell.populate, *(f"SET job{job}:other v" for job in JOBS), "SELECT 0")
+    return cell.meanwhile(lambda turn: ["SWAPDB 0 1"] if turn % 4 == 3 else ["INCR n"])
+
+
+def test_a_listing_that_must_begin_again_and_again_takes_one_step(busy):
+    assert len(jobs_in(swapping(busy()))) == 1
+
+
+def test_that_step_has_the_limit_of_large_reads(busy):
+    assert swapping(busy(step_cost_max=5_000_000)) == ERR_KEYS
+
+
+@pytest.mark.long
+def test_more_changed_names_than_are_kept(busy):
+    cell, long = busy(), "x" * (4 << 20)
+
+    def change(turn):
+        data = b"".join(request(name, f"{turn}{long}".encode(), b"v") for name in (b"SET", b"DEL"))
+        cell.replicas[1].feed_client(OTHER, data)
+        return renamed(turn)
+
+    assert len(jobs_in(cell.meanwhile(change))) == 1

@@ -425,3 +425,23 @@ def test_a_script_that_always_adds_more_than_fits_ends(core):
     script = b"for i = redis.call('DBSIZE'), %d do redis.call('SET', 'k:00000001:' .. i, 'v') end" % CEILING
     assert cache.do(1, b"EVAL", script, b"0").startswith(b"-TRYAGAIN")
     assert evicted(cache) < 100 and cache.store() < TINY_LIMIT
+
+
+@pytest.mark.parametrize("core", ["cython", pytest.param("python", marks=pytest.mark.long)])
+@pytest.mark.parametrize("replicas", [1, 3])
+@pytest.mark.parametrize(("keys", "limit"), [(15_000, 250_000), (21_000, 900_000), (15_000, 450_000), (15_000, 40_000)])
+def test_a_lower_limit_keeps_most_of_the_keys_that_fit(core, replicas, keys, limit):
+    """Tables that the remaining keys don't need must not take their place: the large one, and the one after it."""
+
+    def kept(cache, count):
+        for first in range(0, count, 500):
+            cache.ask("MSET " + " ".join(f"{name} {'v' * 100}" for name in named("k", 500, first)))
+        for replica in cache.replicas.values():
+            replica.limit_memory(limit)
+        cache.until(lambda: all(cache.store(id) <= limit for id in cache.ids))
+        cache.run(100_000)
+        assert len({replica.status()["state_sum"] for replica in cache.replicas.values()}) == 1
+        return int(cache.ask("DBSIZE")[1:])
+
+    fitting = kept(Cache(core, "allkeys-lru", limit=limit), limit // 100)
+    assert kept(Cache(core, "allkeys-lru", replicas, limit=1 << 30), keys) > 0.55 * fitting

@@ -219,36 +219,114 @@ cdef inline bint db_lists_at_once(const Store *s) noexcept nogil:
     return db_visited(s) * (s.mask + 1) <= KEYS_SLOTS_MAX
 
 
-cdef const char *db_list(
-    Store *s, const char *op, uint64_t *next, uint64_t *count, Buf *keys, uint64_t *work
-) noexcept nogil:
-    # Take a step of KEYS from the position `next` on, which is 0 after the last step. A small table needs only one. Add
-    # the matching keys to `keys` and to `count`, and set `work`. Return an error, or NULL. `op` may lie in `keys`.
-    cdef const char *error = NULL
+# A KEYS that has begun.
+cdef struct Listing:
+    uint64_t epoch         # in which it began
+    uint64_t clock_ms      # when it began: keys that had expired by then are not listed
+    uint64_t keepalive_at  # when the origin of a forwarded request last heard of it
+    uint64_t restarts      # since its journal has ended
+    uint64_t time_ms       # at which it sees the keys
+    uint64_t next          # the position at which it goes on; 0: before the first step, and after the last one
+    uint64_t count         # keys found so far
+    uint64_t journal       # the id of its journal
+    uint64_t begin         # the place there at its first step
+    uint64_t taken         # the place there at its last step
+
+
+cdef inline bint listing_is_broken(const Listing *listing, const Store *s) noexcept nogil:
+    # Whether it must begin again, as after a flush or SWAPDB.
+    return listing.next and (s.journal == NULL or s.journal.id != listing.journal)
+
+
+cdef const char *db_list(Databases *all, const char *op, Listing *listing, Buf *keys, uint64_t *work) noexcept nogil:
+    # Take a step of KEYS. A small table needs only one. Add the matching keys to `keys`, and count `work`. Return an
+    # error, or NULL. `op` may lie in `keys`.
+    cdef Store *s = db_of(all, op)
+    cdef uint64_t log_ms = all.shared.time_ms
+    cdef const char *error
     cdef Item pattern
     cdef Glob glob
-    cdef Scan scan
-    cdef uint64_t slots = SCAN_SLOTS_MAX // db_visited(s)
     db_item(op + OP_BYTES, &pattern)
     if not glob_read(&glob, pattern.key, pattern.key_size):
         return REPLY_ERR_PATTERN
+    if not listing.next:
+        journal_join(s, listing.time_ms)
+        listing.journal = s.journal.id
+        listing.begin = listing.taken = s.journal.newest
+    s.journal.used_ms, all.shared.time_ms = log_ms, listing.time_ms
+    work[0] = <uint64_t>WORK_ARGUMENT * pattern.key_size
+    error = listing_step(listing, s, &glob, &pattern, keys, work)
+    while error == NULL and listing.next and listing.restarts >= KEYS_RESTARTS_MAX:
+        if u64_max(work[0], LOOKUP_BYTES * s.size) > all.lone_cost_max:
+            error = REPLY_ERR_KEYS
+        else:
+            error = listing_step(listing, s, &glob, &pattern, keys, work)
+    all.shared.time_ms = log_ms
+    if error != NULL or not listing.next:
+        journal_leave(s)
+    glob_free(&glob)
+    return error
+
+
+cdef const char *listing_step(
+    Listing *listing, Store *s, Glob *glob, const Item *pattern, Buf *keys, uint64_t *work
+) noexcept nogil:
+    # Only the size of `pattern` is still valid.
+    cdef uint64_t slots = SCAN_SLOTS_MAX // db_visited(s)
+    cdef bint is_within = listing_add_former(listing, s.journal, glob, pattern, keys, work)
+    cdef Scan scan
     memset(&scan, 0, sizeof(Scan))
     if db_lists_at_once(s):
         slots = s.mask + 1
-        db_scan(s, &scan, next[0], <uint64_t>-1, KEYS_BYTES_MAX, slots)
+        db_scan(s, &scan, listing.next, <uint64_t>-1, KEYS_BYTES_MAX, slots)
     else:
-        db_scan(s, &scan, next[0], SCAN_KEYS_MAX, SCAN_BYTES_MAX, slots)
-    work[0] = VISITED_SLOT * slots * db_visited(s) + LOOKUP_BYTES * scan.count + scan.bytes
-    work[0] += <uint64_t>WORK_ARGUMENT * pattern.key_size
-    if scan_match(&scan, &glob, &pattern):
+        db_scan(s, &scan, listing.next, SCAN_KEYS_MAX, SCAN_BYTES_MAX, slots)
+    work[0] += VISITED_SLOT * slots * db_visited(s) + LOOKUP_BYTES * scan.count + scan.bytes
+    is_within = is_within and scan_match(&scan, glob, pattern)
+    if is_within:
+        if listing.taken > listing.begin:
+            scan_skip_noted(&scan, s.journal, listing.begin)
         scan_write(keys, &scan)
-        count[0] += scan.count
-        next[0] = scan.next
-    else:
-        error = REPLY_ERR_WORK
+        listing.count += scan.count
+        listing.next = scan.next
     buf_free(&scan.found)
-    glob_free(&glob)
-    return error
+    if is_within:
+        return NULL
+    return REPLY_ERR_WORK
+
+
+cdef bint listing_add_former(
+    Listing *listing, const Journal *journal, Glob *glob, const Item *pattern, Buf *keys, uint64_t *work
+) noexcept nogil:
+    # Add the keys that have changed since the last step, before the listing has reached them. Return False if that
+    # would take too long.
+    cdef Noted noted
+    cdef Text key
+    glob.work = glob_work(pattern.key_size, buf_size(&journal.records) - listing.taken)
+    while listing.taken < buf_size(&journal.records):
+        key = journal_read(journal, listing.taken, &noted)
+        listing.taken += sizeof(Noted) + key.size
+        if bits_reversed(noted.hash) < listing.next:
+            continue
+        if journal_was_visible(journal, &noted, key, listing.begin, listing.time_ms):
+            work[0] += LOOKUP_BYTES + key.size
+            if glob_matches(glob, key.at, key.size):
+                reply_bulk(keys, key.at, key.size)
+                listing.count += 1
+    return glob.work >= 0
+
+
+cdef void scan_skip_noted(Scan *scan, const Journal *journal, size_t begin) noexcept nogil:
+    # Keep only the keys that were not noted from that place on.
+    cdef Found *found = <Found *>scan_found(scan)
+    cdef size_t count = scan.count, i
+    cdef Text key
+    scan.count = 0
+    for i in range(count):
+        key = text_of(db_key(found[i].entry), db_key_size(found[i].entry))
+        if not journal_has(journal, key, bits_reversed(found[i].reversed), begin):
+            found[scan.count] = found[i]
+            scan.count += 1
 
 
 cdef void db_run_keys(DbCall *call) noexcept nogil:

@@ -99,7 +99,7 @@ cdef bint db_take_step(DbCall *call, Text value, uint32_t level) noexcept nogil:
 cdef void db_replace_map(Databases *all, Text new) noexcept nogil:
     cdef Cluster *cluster = &all.shared.cluster
     cdef bint had, has, gains = False, loses = False
-    cdef uint32_t slot
+    cdef uint32_t slot, number
     for slot in range(SLOTS_OF_CLUSTER):
         had = cluster.owners == NULL or cluster.owners[slot] == OWNER_SELF
         has = not new.size or new.at[slot] == OWNER_SELF
@@ -113,6 +113,8 @@ cdef void db_replace_map(Databases *all, Text new) noexcept nogil:
     cluster_set_map(cluster, new.at, new.size)
     if gains:   # a watched key may have come and gone elsewhere
         created_begin(&all.shared.created, db_stamp(&all.shared))
+    for number in range(DATABASES_MAX if gains or loses else 0):   # other keys are foreign
+        journal_end(all.of[number])
     if gains or loses or not new.size:   # a cell without a map keeps no writes
         cluster_break_export(cluster)
     if (gains or loses) and all.shared.feed.is_on:

@@ -46,6 +46,7 @@ include "batch.pyx"
 include "watched_keys.pyx"
 include "forward.pyx"
 include "echoes.pyx"
+include "undeclared.pyx"
 
 # Unit: requests
 include "admission.pyx"

@@ -123,6 +123,8 @@ cdef struct Forwarding:
     uint32_t lost_link       # the master, if it has ended because the connection broke
     uint64_t lost_number     # the number of that master's reign by then
     bint is_refused          # at the master: it ends before a request that has not begun
+    uint8_t is_tracked       # at the master: the origin wants the keys that scripts read (undeclared.pyx)
+    uint8_t owes_keys        # some have found the channel full
 
 cdef struct Request:        # what passes the stages of requests.pyx
     size_t consume          # its bytes at the head of the client's input

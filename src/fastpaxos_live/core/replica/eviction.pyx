@@ -1,9 +1,8 @@
 # Eviction: the master chooses keys, and logs their removal at the end of a batch (docs/internals/eviction.md).
 
-# The victims of a batch in flight that count against a ceiling.
+# The victims of a batch.
 cdef struct Leaving:
-    uint32_t database  # of its Need
-    uint32_t keys      # from there
+    uint32_t keys[DATABASES_MAX]  # by database
 
 cdef struct Eviction:
     uint32_t policy                   # POLICY_NONE and so on
@@ -40,6 +39,8 @@ cdef struct Victims:
     uint32_t count   # of its items
     int64_t room     # bytes for more
     Need need        # its keys count down
+    Leaving earlier  # of all batches in flight
+    Leaving chosen   # of this one
 
 
 cdef void eviction_choose(ReplicaState *replica, uint32_t policy, uint64_t revision) noexcept nogil:
@@ -125,8 +126,7 @@ cdef bint eviction_need(ReplicaState *replica, Need *need) noexcept nogil:
         b, leaving = replica.in_flight[instance % SLOTS], &replica.eviction.leaving[instance % SLOTS]
         if b != NULL and b.evicted_bytes:
             left += b.evicted_bytes
-            if leaving.database == need.database:
-                need.keys -= leaving.keys
+            need.keys -= leaving.keys[need.database]
     need.memory, need.for_table = u64_max(shared.memory, left) - left, u64_max(need.for_table, left) - left
     if need_is_met(need, 0) or not eviction_may_help(replica):
         return False
@@ -275,10 +275,11 @@ cdef void eviction_add_victims(ReplicaState *replica, Batch *b) noexcept nogil:
     cdef uint64_t total = eviction_all_candidates(replica), wanted = u64_min(total, EVICT_SAMPLES), _
     cdef Samples samples
     cdef Victims v
-    cdef int64_t keys
     if not eviction_need(replica, &v.need):
         return
-    v.at, v.count, keys = buf_size(&b.body), 0, v.need.keys
+    v.at, v.count = buf_size(&b.body), 0
+    eviction_count_leaving(replica, &v.earlier)
+    memset(&v.chosen, 0, sizeof(Leaving))
     expect(wanted > 0 and not b.evicted_bytes, b"a batch gets its victims once, and only if there are candidates")
     v.room = <int64_t>(replica.settings.batch_bytes + EVICT_BYTES + VALUE_BYTES) - <int64_t>v.at
     buf_reserve(&b.body, OP_BYTES)
@@ -287,8 +288,7 @@ cdef void eviction_add_victims(ReplicaState *replica, Batch *b) noexcept nogil:
         eviction_draw_all(replica, &samples, wanted, total)
         if not eviction_take(replica, b, &samples, &v):
             break
-    replica.eviction.leaving[(log_proposed(&replica.log) + 1) % SLOTS] = Leaving(
-        v.need.database, <uint32_t>(keys - v.need.keys))
+    replica.eviction.leaving[(log_proposed(&replica.log) + 1) % SLOTS] = v.chosen
     if v.count:
         db_op_header(
             b.body.data + b.body.start + v.at, <uint32_t>(buf_size(&b.body) - v.at), v.count,
@@ -298,6 +298,18 @@ cdef void eviction_add_victims(ReplicaState *replica, Batch *b) noexcept nogil:
     b.body.end -= OP_BYTES
     if v.room >= 0:
         replica.eviction.retry_at = replica.now + replica.settings.log.beat_us
+
+
+cdef void eviction_count_leaving(ReplicaState *replica, Leaving *all) noexcept nogil:
+    # Add up the victims of the batches in flight.
+    cdef uint64_t instance
+    cdef uint32_t number
+    cdef const Batch *b
+    memset(all, 0, sizeof(Leaving))
+    for instance in range(log_applied(&replica.log) + 1, log_proposed(&replica.log) + 1):
+        b = replica.in_flight[instance % SLOTS]
+        for number in range(DATABASES_MAX if b != NULL and b.evicted_bytes else 0):
+            all.keys[number] += replica.eviction.leaving[instance % SLOTS].keys[number]
 
 
 cdef bint eviction_take(ReplicaState *replica, Batch *b, Samples *samples, Victims *v) noexcept nogil:
@@ -321,6 +333,9 @@ cdef bint eviction_take(ReplicaState *replica, Batch *b, Samples *samples, Victi
         b.body.end += size
         v.count += 1
         b.evicted_bytes += entry_memory(entry) + (DUE_BYTES if db_deadline_of(entry) else 0)
+        b.evicted_bytes += db_tables_freed(
+            replica.dbs.of[least.database], v.earlier.keys[least.database] + v.chosen.keys[least.database])
+        v.chosen.keys[least.database] += 1
         v.need.keys -= least.database == v.need.database
         if need_is_met(&v.need, b.evicted_bytes):
             return False

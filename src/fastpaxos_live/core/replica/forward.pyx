@@ -22,7 +22,7 @@ cdef bint replica_on_frame(void *self, uint32_t peer, const Head *h, const char 
             return False
         if not h.flags & STREAM_UNMARKED and h.instance and not forward_has_record(payload, size):
             return False
-        if h.flags >> 2 & 3 > TRY_LAST or <uint32_t>h.extra >= <uint32_t>STREAMS_MAX:
+        if <uint32_t>h.extra >= <uint32_t>STREAMS_MAX:
             return False
         if h.instance:
             forward_on_requests(replica, peer, h, payload, size, logins)
@@ -138,6 +138,7 @@ cdef bint replica_forward(ReplicaState *replica, Client *c, uint32_t master) noe
         resuming_keep(c, buf_size(&c.stream.outbox) - before)
     if db_unlikely(c.marks) and c.request.kind != RESP_WATCH:
         pushes_note_operation(replica, c, request_op(c), False)
+        undeclared_on_forwarded(replica, c)
     c.indexed_at = c.followed = 0
     if c.request.kind == RESP_WATCH and c.queue.watch_stream <= RECALLED:
         c.queue.watch_stream = c.stream.id
@@ -222,6 +223,8 @@ cdef bint forward_offer_data(ReplicaState *replica, Client *c, uint32_t count, s
     h.instance = count
     h.sent = replica.parted_bytes if c.stream.id == replica.parted else 0
     h.flags = <uint8_t>(<uint32_t>c.resp | <uint32_t>c.attempt << 2 | c.stream.database << 4)
+    if db_unlikely(undeclared_are_wanted(replica, c)) and not c.attempt:
+        h.flags |= STREAM_TRACKED
     if c.stream.number:
         h.flags &= ~STREAM_UNMARKED
     h.commit = c.login
@@ -314,8 +317,11 @@ cdef void forward_on_replies(
     if h.number > c.stream.answered or h.sent != c.stream.received_bytes or not asked:
         forward_end(replica, c, CUT_OFF)
         return
-    forward_take_replies(replica, c, payload, size, <uint32_t>h.instance, h.commit)
     c.stream.received_bytes += size
+    if db_unlikely(h.flags == STREAM_UNDECLARED):
+        undeclared_on_frame(replica, c, h, payload, size)
+        return
+    forward_take_replies(replica, c, payload, size, <uint32_t>h.instance, h.commit)
     c.stream.is_long |= not (size or h.instance or h.flags)
     if h.flags:
         c.stream.master = 0   # the master ended the stream: no reset is needed
@@ -449,6 +455,8 @@ cdef void forward_on_requests(
     c.stream.number, c.stream.origin = record.number, record.origin
     c.resp = h.flags & 1 | 2
     c.attempt = h.flags >> 2 & 3
+    if db_unlikely(h.flags & STREAM_TRACKED == STREAM_TRACKED):
+        c.attempt, c.stream.is_tracked = TRY_FIRST, True
     if logins.login != c.login or logins.other != c.other_login:
         if logins.other != c.login or logins.login != c.other_login:
             c.other_login = logins.other
@@ -468,6 +476,8 @@ cdef bint forward_send_replies(ReplicaState *replica, Client *c) noexcept nogil:
     expect(c.sending != SENDING_HELD, b"a held reply must not leave before its lease check")
     if db_unlikely(c.hint != NULL) and buf_size(&c.output):
         hints_settle(replica, c)
+    if db_unlikely(c.stream.owes_keys) and not undeclared_settle(replica, c):
+        return False
     while c.connection != CONNECTION_GONE and (buf_size(&c.output) or c.connection == CONNECTION_CLOSING):
         size = buf_size(&c.output)
         is_bulk = size > REPLIES_BULK_BYTES

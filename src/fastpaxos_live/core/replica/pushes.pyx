@@ -153,6 +153,14 @@ cdef void pushes_note_operation(ReplicaState *replica, Client *c, const char *op
         c.caching = CACHING_NONE
 
 
+cdef void pushes_note_keys(ReplicaState *replica, const Client *c, Text read, uint8_t caching) noexcept nogil:
+    # Note a read that a script has made, if its connection is tracked.
+    cdef Notice notice = Notice(NOTICE_OPERATION, c.id, caching, 0, 0, <uint32_t>read.size)
+    if c.marks & MARK_TRACKED:
+        pushes_take_changes(replica, NOBODY_ID)
+        pushes_add(&replica.pushes, &notice, b"", read.at)
+
+
 cdef void pushes_note_writes(ReplicaState *replica, const Client *c) noexcept nogil:
     # Note that the changes since pushes_take_changes are those of a tracked connection's script.
     cdef Notice notice = Notice(NOTICE_OPERATION, c.id, 0, 0, 0, 0)

@@ -1,13 +1,5 @@
 # Reads at the master, and the lease check before their replies leave (PML 5.2).
 
-# A KEYS that has begun. This follows its operation in Request.data, and the keys that were found follow this.
-cdef struct Listing:
-    uint64_t epoch     # in which it began
-    uint64_t clock_ms  # when it began: keys that had expired by then are not listed
-    uint64_t keepalive_at   # when the origin of a forwarded request last heard of it
-    uint64_t next      # the SCAN cursor at which it goes on
-    uint64_t count     # keys found so far
-
 
 cdef bint replica_read(ReplicaState *replica, Client *c) noexcept nogil:
     cdef int what
@@ -77,26 +69,24 @@ cdef bint replica_read_through_log(ReplicaState *replica, Client *c) noexcept no
     return True
 
 
-# KEYS walks the table in the order of SCAN, and other clients run between its steps. So it has SCAN's guarantee: each
-# key that exists from its beginning to its end is listed, and none twice. All steps belong to one epoch, so the lease
-# check after the last one covers them all.
+# KEYS walks the table in the order of SCAN, and other clients run between its steps. It lists the keys that existed at
+# its first step (store/journal.pyx). All steps belong to one epoch, so the lease check after the last one covers them
+# all. Its Listing follows its operation in Request.data, and the keys that were found follow that.
 cdef bint replica_keys(ReplicaState *replica, Client *c) noexcept nogil:
     # Take the next step of the client's KEYS. Return whether it has its reply.
     cdef size_t size = db_op_size(request_op(c))
     cdef const char *error
-    cdef uint64_t work = 0, log_ms = replica.dbs.shared.time_ms
+    cdef uint64_t work = 0
     cdef Listing listing
     debug_expect(replica_serving(replica) and not c.request.data.start, b"only the master executes KEYS")
     keys_resume(replica, c, &listing)
-    if db_reads_expired(&replica.dbs, request_op(c), listing.clock_ms):
-        if log_full_for(&replica.log, batch_size(replica.open), LEFT_BY_READS):
-            return replica_refuse(replica, c, replica_disk_error(replica))
-        return replica_wait_for_expiry(replica, c)
-    if db_is_replica(&replica.dbs):
-        replica.dbs.shared.time_ms = replica_stamp_ms(replica)
-    error = db_list(
-        db_of(&replica.dbs, request_op(c)), request_op(c), &listing.next, &listing.count, &c.request.data, &work)
-    replica.dbs.shared.time_ms = log_ms
+    if not listing.next:
+        if db_reads_expired(&replica.dbs, request_op(c), listing.clock_ms):
+            if log_full_for(&replica.log, batch_size(replica.open), LEFT_BY_READS):
+                return replica_refuse(replica, c, replica_disk_error(replica))
+            return replica_wait_for_expiry(replica, c)
+        listing.time_ms = replica_stamp_ms(replica) if db_is_replica(&replica.dbs) else replica.dbs.shared.time_ms
+    error = db_list(&replica.dbs, request_op(c), &listing, &c.request.data, &work)
     replica_charge(replica, work)
     if error == NULL and listing.next:
         if c.peer and replica.now - listing.keepalive_at > replica.settings.write_timeout_us // 4:
@@ -117,12 +107,16 @@ cdef void keys_resume(ReplicaState *replica, Client *c, Listing *listing) noexce
     expect(request_size(c) == size or request_size(c) >= size + sizeof(Listing), b"a listing must be complete")
     if request_size(c) > size:
         memcpy(listing, c.request.data.data + size, sizeof(Listing))
-        if listing.epoch == replica.dbs.shared.epoch:
-            return
-    listing.epoch = replica.dbs.shared.epoch
-    listing.clock_ms = replica_master_ms(replica)
-    listing.keepalive_at = replica.now
-    listing.next = listing.count = 0
+    if request_size(c) == size or listing.epoch != replica.dbs.shared.epoch:
+        memset(listing, 0, sizeof(Listing))
+        listing.epoch = replica.dbs.shared.epoch
+        listing.clock_ms = replica_master_ms(replica)
+        listing.keepalive_at = replica.now
+    elif listing_is_broken(listing, db_of(&replica.dbs, request_op(c))):
+        listing.restarts += 1
+        listing.next = listing.count = 0
+    else:
+        return
     c.request.data.end = size
     buf_add(&c.request.data, listing, sizeof(Listing))
 

@@ -231,6 +231,8 @@ cdef inline bint resuming_is_decided(const ReplicaState *replica, const Forwardi
 cdef void resuming_relay_own(ReplicaState *replica, Client *c) noexcept nogil:
     cdef Forwarding *f = &c.stream
     cdef Text reply
+    if f.own_count:   # the log does not show what a script has read
+        undeclared_invalidate_all(replica, c)
     while f.unanswered:
         if f.own_count:
             reply = text_of(f.own.data + f.own.start + OWN_REPLY_BYTES, xx_u32(f.own.data + f.own.start))

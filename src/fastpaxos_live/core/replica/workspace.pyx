@@ -150,6 +150,9 @@ cdef class Workspace:
     cdef bint has_seen_time                 # it has run TIME, or asked how much is left to a key, or for an idle time
     cdef uint64_t reader_ms                 # the time that it sees while it may only read (commands/follow.pyx), or 0
     cdef int us                             # the microseconds of its TIME; -1 until it has asked
+    cdef set known                          # if its connection is tracked: the keys that it has declared or read
+    cdef Buf undeclared                     # the others among them, as in undeclared.pyx
+    cdef uint32_t undeclared_count
     cdef bytes answer                       # its reply
     cdef uint64_t spent                     # its cost
     cdef size_t first                       # where its writes begin in the batch
@@ -169,6 +172,7 @@ cdef class Workspace:
 
     cdef void rest(self, size_t keep) noexcept:
         buf_trim(&self.request, keep)
+        buf_trim(&self.undeclared, keep)
         buf_trim(&self.words, keep)
         buf_trim(&self.places, keep)
         buf_trim(&self.op, keep)
@@ -260,6 +264,8 @@ cdef class Workspace:
                 self.load()
             self.called.clear()
             self.caught = 0
+            if db_unlikely(client_is_tracked(c)):
+                self.begin_reading(op)
             if self.is_long:   # a short request rarely needs the clock
                 self.is_late()
             reply = runner_run(self, op)
@@ -289,8 +295,45 @@ cdef class Workspace:
         self.settle()
         if (<const char *>reply)[0] != c'-' or not self.has_run_reader():   # after -NOSCRIPT, nothing is known
             readers_note(&self.replica.scripts.readers, op, self.has_run_reader(), self.has_written())
+        if db_unlikely(self.known is not None):
+            self.end_reading(len(reply) > 0)
         self.answer = reply
         return len(reply) > 0
+
+    cdef int begin_reading(self, const char *op) except -1:
+        from .codec.ops import declared_keys
+        self.known, self.undeclared_count = set(declared_keys(op[:db_op_size(op)])), 0
+        buf_clear(&self.undeclared)
+        buf_reserve(&self.undeclared, OP_BYTES)
+        self.undeclared.end = OP_BYTES
+        return 0
+
+    cdef int note_keys(self, const char *read) except -1:
+        cdef const char *at = read + OP_BYTES
+        cdef Item item
+        cdef uint32_t _
+        for _ in range(db_part_keys(read)):
+            if self.undeclared.end > OP_BYTES + UNDECLARED_BYTES_MAX:
+                break
+            at = db_item(at, &item)
+            key = item.key[:item.key_size]
+            if key not in self.known:
+                self.known.add(key)
+                buf_reserve(&self.undeclared, ITEM_BYTES + item.key_size)
+                db_op_item(self.undeclared.data + self.undeclared.end, item.key, item.key_size, b"", 0)
+                self.undeclared.end += ITEM_BYTES + item.key_size
+                self.undeclared_count += 1
+        return 0
+
+    cdef void end_reading(self, bint has_reply) noexcept:
+        cdef Buf *keys = &self.undeclared
+        self.known = None
+        if keys.end > OP_BYTES + UNDECLARED_BYTES_MAX:
+            db_op_header(keys.data, OP_BYTES, 0, 0, OP_EXISTS, 0)
+        else:
+            db_op_header(keys.data, <uint32_t>keys.end, self.undeclared_count, 0, OP_EXISTS, 0)
+        if has_reply and self.undeclared_count:
+            undeclared_tell(self.replica, self.client, keys.data)
 
     cdef inline bint needs_entry(self) noexcept:
         # Whether the last request has seen a time that only a log entry makes known to the next master.
@@ -599,7 +642,10 @@ cdef class Workspace:
             self.selected = <uint8_t>self.op.data[0]
             reply_text(&self.reply, REPLY_OK)
         elif kind != RESP_REPLY:
-            self.client.request.has_read |= kind == RESP_READ and not PUBLISHES[db_op_code(self.op.data)]
+            if kind == RESP_READ and not PUBLISHES[db_op_code(self.op.data)]:
+                self.client.request.has_read = True
+                if db_unlikely(self.known is not None):
+                    self.note_keys(self.op.data)
             self.may_grow |= kind == RESP_WRITE   # as in Redis, a script that has written is not stopped half-way
             is_within = self.execute_at(self.op.data, resp)
         if is_within and self.reply.data[0] == c'-':

@@ -15,6 +15,7 @@
 #    differs for each write: so a snapshot knows entries that have changed since it began.
 # 8. While `feed.is_on`, each function here that changes a key reports that to the feed.
 # 9. The trees of a large collection belong to its entry, and count in its memory (store/typed.pyx).
+# 10. While there is a `journal`, it learns of each entry that comes, goes, or gets another deadline.
 #
 # The entry points, by file:
 #
@@ -45,6 +46,7 @@ cdef struct Edit        # in store/edit.pyx
 cdef struct Handle      # in store/typed.pyx
 cdef struct Snapshot    # in store/snapshot.pyx
 cdef struct Fault       # in store/scrub.pyx
+cdef struct Journal     # in store/journal.pyx
 
 # The long values (store/edit.pyx).
 cdef struct Edits:
@@ -104,6 +106,7 @@ cdef struct Shared:
     uint64_t timed       # fields that the present log entry has given a deadline
     uint64_t fields_gone  # that have expired and were removed so far, alone or with their key
     uint64_t evicted     # keys so far
+    uint64_t journals    # that were begun so far
     uint64_t choices     # calls of RANDOMKEY so far
     Fault *fault         # memory corruption; NULL: none was found
     int64_t offset_ms    # wall time less log time
@@ -135,6 +138,7 @@ cdef struct Store:
     uint64_t memory         # bytes that this store needs: entries, tables and deadlines
     uint64_t stored         # bytes that its entries take in a snapshot
     Snapshot *snapshot      # its part of the snapshot in progress; NULL: none
+    Journal *journal        # for the calls of KEYS in progress; NULL: none
     uint64_t excess         # what the whole hashes of long values add to `state_sum`; see db_update_wholes
 
 cdef enum:
@@ -343,6 +347,8 @@ cdef Entry *db_put_at(
     s.stored += ENTRY_BYTES + key_size + value_size - (entry_stored(entry) if entry != NULL else 0)
     if (entry == NULL or db_hidden(s, entry)) and db_stamp(s.shared):
         created_note(&s.shared.created, key, key_size, s.number, db_stamp(s.shared))
+    if db_unlikely(s.journal != NULL):
+        journal_note(s, text_of(key, key_size), hash, db_deadline_of(entry) if entry != NULL else ABSENT, deadline)
     if entry == NULL:
         slot = db_add_slot(s, slot, key, key_size, hash)
         entry = <Entry *>db_take_block(s, room, room + BLOCK_HEAD)
@@ -412,6 +418,8 @@ cdef inline void db_change_deadline(Store *s, Slot *slot, uint64_t hash, uint64_
     cdef Entry *entry = slot_entry(slot[0])
     cdef uint64_t before = db_deadline_of(entry)
     cdef Edit *edit = edit_of(&s.shared.edits, entry)
+    if db_unlikely(s.journal != NULL):
+        journal_note_entry(s, entry, hash, deadline)
     db_keep_head(s, entry, hash)
     s.state_sum -= db_sum(entry)
     entry = db_resize(s, slot, entry.value_size, deadline)
@@ -488,6 +496,8 @@ cdef void db_close(Store *s, const Opened *opened, bint counts) noexcept nogil:
 cdef inline void db_unlink(Store *s, Slot *slot, uint64_t hash) noexcept nogil:
     # Take the slot's entry out of the store, except for its memory. db_after_removal must follow.
     cdef Entry *entry = slot_entry(slot[0])
+    if db_unlikely(s.journal != NULL):
+        journal_note_entry(s, entry, hash, ABSENT)
     db_update_expiry(s, hash, db_deadline_of(entry), 0)
     db_forget_due(s, entry)
     s.state_sum -= db_sum(entry)

@@ -5,12 +5,13 @@
 #    slot of `slots` from there to the entry is in use.
 # 2. At most two thirds of the slots are in use, including those reserved for the entries of `old`.
 # 3. Once five eighths of the slots are in use, `next` is the table for the next growth. Its first `next_ready` bytes
-#    are zeros: clearing all pages of a large table at once takes too long.
+#    are zeros: clearing all pages of a large table at once takes too long. It is freed below half of the slots.
 # 4. While the table grows or shrinks, `old` is the previous one. Its entries are moved from its end on; `old_left`
 #    slots are left. A key is in one of the two tables. Nothing is added to `old`. A deletion there leaves SLOT_GONE;
 #    look-ups treat SLOT_GONE and all slots from `old_left` on as in use.
 # 5. All entries of `old` are moved before the number of keys makes the table grow or shrink again. So the size of the
 #    table depends only on the keys that came and went, not on the background work between log entries.
+# 6. The `old` of a table that shrinks does not count as memory, like a cleared one: it is soon freed.
 
 cdef enum:
     ZEROED_BYTES = 512  # bytes of `next` that each new key clears
@@ -106,7 +107,7 @@ cdef inline void db_free_slots(Store *s, Slot *slots, size_t count) noexcept nog
 cdef uint64_t db_table_memory(const Store *s) noexcept nogil:
     # Return the bytes of the tables and of the deadlines in order.
     cdef uint64_t slots = s.mask + 1
-    if s.old != NULL:
+    if s.old != NULL and not db_shrinks(s):
         slots += s.old_mask + 1
     if s.next != NULL:
         slots += 2 * (s.mask + 1)
@@ -274,6 +275,7 @@ cdef inline size_t db_next_bytes(Store *s) noexcept nogil:
 
 cdef void db_clear(Store *s) noexcept nogil:
     # Remove all keys. The caller sweeps some slots, too, so that cleared ones do not accumulate.
+    journal_end(s)
     if s.old == NULL and not s.size and s.mask + 1 == SLOTS_OF_STORE_MIN:
         return
     s.shared.changes += s.size
@@ -299,7 +301,7 @@ cdef size_t db_move(Store *s, size_t count) noexcept nogil:
     # cache miss, so those for the next calls are fetched as well.
     cdef Entry *entry
     cdef uint64_t hash
-    cdef size_t to, moved = 0
+    cdef size_t to, size, moved = 0
     while s.old_left and moved < count:
         moved += 1
         s.old_left -= 1
@@ -314,7 +316,8 @@ cdef size_t db_move(Store *s, size_t count) noexcept nogil:
                 to = (to + 1) & s.mask
             slot_fill(&s.slots[to], entry, hash, (to - hash) & s.mask)
     if s.old != NULL and not s.old_left:
-        db_free_slots(s, s.old, s.old_mask + 1)
+        size = (s.old_mask + 1) * sizeof(Slot)
+        db_free_block(s, s.old, size, 0 if db_shrinks(s) else size)
         s.old = NULL
     return moved
 
@@ -331,18 +334,36 @@ cdef inline uint64_t db_visited(const Store *s) noexcept nogil:
 cdef void db_after_removal(Store *s) noexcept nogil:
     # Continue or begin to shrink the table after a key was removed.
     cdef size_t size = (s.mask + 1) // SHRUNK_PART
+    if db_unlikely(s.next != NULL) and 2 * s.size <= s.mask:
+        db_free_slots(s, s.next, 2 * (s.mask + 1))
+        s.next = NULL
+        s.next_ready = 0
     if not s.size:
         db_clear(s)
         blocks_begin_trim(&s.shared.blocks)
     elif s.old != NULL:
         db_move(s, SPARSE_MOVED if db_shrinks(s) else MOVED_SLOTS)
     elif SPARSE_SLOTS * s.size <= s.mask:
-        if s.next != NULL:
-            db_free_slots(s, s.next, 2 * (s.mask + 1))
-        s.next = NULL
-        s.next_ready = 0
         s.old, s.old_mask, s.old_left = s.slots, s.mask, s.mask + 1
+        db_account(s, 0, s.old_left * sizeof(Slot))
         db_new_slots(s, size)
+
+
+cdef uint64_t db_slots_with(const Store *s, uint64_t keys) noexcept nogil:
+    # Return the slots of the table and of the next one, once removals have left that many keys.
+    cdef uint64_t slots = s.mask + 1
+    if s.next != NULL and 2 * keys >= slots:
+        return 3 * slots
+    while SPARSE_SLOTS * keys < slots and slots > SLOTS_OF_STORE_MIN:
+        slots = u64_max(slots // SHRUNK_PART, SLOTS_OF_STORE_MIN)
+    return slots
+
+
+cdef inline uint64_t db_tables_freed(const Store *s, uint64_t leaving) noexcept nogil:
+    # Return the bytes of tables that the removal of one more key frees, after so many have left.
+    if leaving >= s.size:
+        return 0
+    return sizeof(Slot) * (db_slots_with(s, s.size - leaving) - db_slots_with(s, s.size - leaving - 1))
 
 
 cdef void db_prepare(Store *s) noexcept nogil:

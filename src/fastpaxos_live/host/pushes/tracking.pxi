@@ -55,7 +55,7 @@ cdef bint track_operation(CompiledHub hub, conn, int caching, bytes operation) e
     cdef Item item
     if not operation or not PARTS[db_op_code(op)] or SCRIPTS[db_op_code(op)]:
         return False
-    if db_op_count(op) > tracking.READ_KEYS_MAX:
+    if db_op_count(op) > tracking.READ_KEYS_MAX or caching == CACHING_OUTDATED:
         return False
     hub.tracking.own, hub.tracking.untold = [], []
     listener = hub.listeners.get(conn)

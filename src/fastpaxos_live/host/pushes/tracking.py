@@ -8,12 +8,19 @@ from collections.abc import Iterable
 from dataclasses import dataclass, field
 from itertools import accumulate
 
-from ...codec.integer import parse_integer
-from ...codec.ops import is_read, op_code, op_count, op_decode, op_parts, part_keys
+from ...codec.ops import declared_keys, is_read, op_code, op_count, op_decode, op_parts, part_keys
 from ...codec.reply import array, bulk, integer, null
 from ...spec.events import EVENT_SWAPDB, WITHOUT_KEY
 from ...spec.operations import EMPTIES, OP_SCRIPT, TESTS
-from ...spec.pushes import CACHING_NONE, CACHING_THIS, MARK_REDIRECTED, MARK_TRACKED, NOBODY_ID, TRACKED_KEYS_MAX
+from ...spec.pushes import (
+    CACHING_NONE,
+    CACHING_OUTDATED,
+    CACHING_THIS,
+    MARK_REDIRECTED,
+    MARK_TRACKED,
+    NOBODY_ID,
+    TRACKED_KEYS_MAX,
+)
 from .channels import message_push
 from .outlets import Listener, Outlets, head
 
@@ -60,12 +67,6 @@ def _is_too_long(operation: bytes) -> bool:
     return any(size > READ_KEYS_MAX for size in sizes)
 
 
-def _declared(words: list[bytes]) -> list[bytes]:
-    # Returns the keys that a request for a script names. These count as read.
-    is_run = len(words) > 3 and words[0].upper().startswith((b"EVAL", b"FCALL"))
-    return words[3 : 3 + max(parse_integer(words[2]) or 0, 0)] if is_run else []
-
-
 def keys_read(operation: bytes) -> tuple[list[bytes], list[bytes]]:
     """Return the keys that an operation reads: those that it may change afterwards, and the others."""
     early: list[bytes] = []
@@ -76,7 +77,7 @@ def keys_read(operation: bytes) -> tuple[list[bytes], list[bytes]]:
         opcode = op_code(part, 0)
         keys = [key for key, _ in op_decode(part, 0).items] if part_keys(part) and opcode not in TESTS else []
         if opcode == OP_SCRIPT:
-            late += reversed(_declared([word for word, _ in op_decode(part, 0).items]))
+            late += reversed(declared_keys(part))
         elif is_read(opcode):
             for key in reversed(keys):
                 (early if is_emptied or key in written else late).append(key)
@@ -145,6 +146,11 @@ class Tracking:
         changed, untold, self.own, self.untold = self.own, self.untold, [], []
         listener = self._outlets.listeners.get(conn)
         if listener is None or (mode := self.modes.get(listener)) is None or mode.is_broadcast:
+            return
+        if caching == CACHING_OUTDATED:
+            keys = keys_read(operation)[1] if operation else []
+            self._outlets.work += KEY_WORK * len(keys)
+            self.send(listener, _encoded(keys) if keys else None)
             return
         if not operation:
             self._remember(listener, untold)  # it may have read them after it wrote them

@@ -7,8 +7,8 @@ number of homes that it visits limits the part of the order that one operation s
 """
 
 import re
+from dataclasses import dataclass, field
 from math import inf
-from typing import NamedTuple
 
 from xxhash import xxh64_intdigest
 
@@ -21,6 +21,7 @@ from ...spec.errors import ERR_KEYS, ERR_PATTERN, ERR_RANDOM, ERR_REPLY, ERR_SYN
 from ...spec.levels import LEVEL_REDIS_7_4
 from ...spec.limits import (
     KEYS_BYTES_MAX,
+    KEYS_RESTARTS_MAX,
     KEYS_SLOTS_MAX,
     LOOKUP_BYTES,
     RANDOM_KEYS,
@@ -43,9 +44,12 @@ from ...spec.operations import (
     SCAN_OTHERS,
     SCAN_TYPE_AT,
 )
+from ..store.databases import Databases
 from ..store.entry import type_of
+from ..store.journal import Journal
 from ..store.store import PLACES, Listed, Store, scan
 from .call import Call, Handled
+from .follow import seen_at
 from .options import Options
 from .request import Encoded, Refused, Request, on_keys, option_of
 
@@ -189,30 +193,71 @@ def _lists_at_once(store: Store) -> bool:
     return store.visited * store.slots <= KEYS_SLOTS_MAX
 
 
-class Step(NamedTuple):
-    """The result of a step of KEYS."""
+@dataclass(slots=True)
+class Listing:
+    """A KEYS that has begun."""
 
-    error: bytes  # empty: the step succeeded
-    work: int
-    next: int  # the position where the next step begins, 0: this was the last one
-    keys: list[bytes]  # that match, as elements of an array
+    epoch: int  # in which it began
+    clock_ms: int  # when it began: keys that had expired by then are not listed
+    keepalive_at: int  # when the origin of a forwarded request last heard of it
+    restarts: int = 0  # since its journal has ended
+    time_ms: int = 0  # at which it sees the keys
+    next: int = 0  # the position at which it goes on; 0: before the first step, and after the last one
+    count: int = 0  # keys found so far
+    keys: bytearray = field(default_factory=bytearray)  # these keys, as in the reply
+    journal: int = 0  # the id of its journal
+    begin: int = 0  # the place there at its first step
+    taken: int = 0  # the place there at its last step
+
+    def is_broken(self, store: Store) -> bool:
+        """Return whether it must begin again, as after a flush or SWAPDB."""
+        return self.next > 0 and (store.journal is None or store.journal.id != self.journal)
 
 
-def list_step(store: Store, pattern: bytes, first: int) -> Step:
-    """Take a step of KEYS from a position on. A small table needs only one."""
+def list_step(all: Databases, store: Store, pattern: bytes, listing: Listing) -> tuple[bytes, int]:
+    """Take a step of KEYS. A small table needs only one. Return an error or nothing, and the work."""
     try:
         glob = Glob(pattern)
     except PatternTooLong:
-        return Step(ERR_PATTERN, 0, 0, [])
+        return ERR_PATTERN, 0
+    if (journal := store.journal) is None:
+        all.shared.journals += 1
+        journal = store.journal = Journal(all.shared.journals)
+    if not listing.next:
+        journal.join(listing.time_ms)
+        listing.journal, listing.begin, listing.taken = journal.id, len(journal), len(journal)
+    journal.used_ms = all.shared.time_ms
+    with seen_at(all, listing.time_ms):
+        error, work = _step(listing, store, journal, glob, pattern)
+        work += WORK_ARGUMENT * len(pattern)
+        while not error and listing.next and listing.restarts >= KEYS_RESTARTS_MAX:
+            is_too_large = max(work, LOOKUP_BYTES * store.all_keys) > all.lone_cost_max
+            error, more = (ERR_KEYS, 0) if is_too_large else _step(listing, store, journal, glob, pattern)
+            work += more
+    if error or not listing.next:
+        journal.listings -= 1
+        store.journal = journal if journal.listings else None
+    return error, work
+
+
+def _step(listing: Listing, store: Store, journal: Journal, glob: Glob, pattern: bytes) -> tuple[bytes, int]:
+    changed = journal.former_keys(listing.begin, listing.taken, listing.time_ms)
+    former = [key for key in changed if store.rank(key)[0] >= listing.next]  # the others are listed already
+    listing.taken = len(journal)
     if _lists_at_once(store):
         slots = store.slots
-        next_, keys = scan(store, first, PLACES, KEYS_BYTES_MAX, slots)
+        next_, keys = scan(store, listing.next, PLACES, KEYS_BYTES_MAX, slots)
     else:
         slots = SCAN_SLOTS_MAX // store.visited
-        next_, keys = scan(store, first, SCAN_KEYS_MAX, SCAN_BYTES_MAX, slots)
-    work = VISITED_SLOT * slots * store.visited + LOOKUP_BYTES * len(keys) + sum(map(len, keys))
-    found = _matches(glob, pattern, keys)
-    return Step(ERR_WORK if found is None else b"", work + WORK_ARGUMENT * len(pattern), next_, found or [])
+        next_, keys = scan(store, listing.next, SCAN_KEYS_MAX, SCAN_BYTES_MAX, slots)
+    work = VISITED_SLOT * slots * store.visited + sum(LOOKUP_BYTES + len(key) for key in former + keys)
+    found = _matches(glob, pattern, former + [key for key in keys if not journal.has(key, listing.begin)])
+    if found is None:
+        return ERR_WORK, work
+    listing.next = next_
+    listing.count += len(found)
+    listing.keys += b"".join(found)
+    return b"", work
 
 
 def run_keys(call: Call) -> bytes:

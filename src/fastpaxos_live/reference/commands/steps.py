@@ -128,6 +128,8 @@ def _replace_map(all: Databases, new: bytes) -> None:
     shared.cluster.map = new
     if after - before:  # a watched key may have come and gone elsewhere
         shared.created.begin(shared.stamp)
+    if after != before:  # other keys are foreign
+        all.end_journals()
     if after != before or not new:  # a cell without a map keeps no writes
         shared.cluster.break_export()
     if after != before and shared.feed.is_on:

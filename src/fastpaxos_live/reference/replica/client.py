@@ -26,6 +26,7 @@ from ..commands.dispatch import COMMANDS
 from ..commands.parse import REQUEST, TOO_LARGE, Parser
 from ..commands.rehash import Changes
 from ..commands.request import NOTHING, REPLY
+from ..commands.scan import Listing
 from ..commands.sizes import parts_bytes_max
 from . import connection as machine
 from .counts import Counts
@@ -59,7 +60,7 @@ TRYING = 1  # a try is under way
 PARKED = 2  # its last try found nothing
 ANSWERED = 3  # it has its reply, and is in no line any more
 
-LISTING_BYTES = 40  # of a `Listing` in the compiled core, without its keys
+LISTING_BYTES = 80  # of a `Listing` in the compiled core, without its keys
 
 # Kinds of kept requests. KEPT_TESTED: a transaction whose watched keys the master has.
 KEPT_PLAIN, KEPT_WATCH, KEPT_TESTED, KEPT_ECHO = range(4)
@@ -96,6 +97,8 @@ class Stream:
     sent_bytes: int = 0  # of replies
     read_bytes: int = 0  # of these, read by the client
     end_reason: int = 0  # why the connection ends, for the origin
+    is_tracked: bool = False  # the origin wants the keys that scripts read (undeclared.py)
+    owes_keys: bool = False  # some have found the channel full
     # If its writes are marked (marks.py, resuming.py).
     number: int = 0  # as in StreamRecord; 0: they are not
     origin: int = 0  # as in StreamRecord, at the master
@@ -186,18 +189,6 @@ class Queue:
         self.watched.clear()
         self.watching = 0
         self.drop()
-
-
-@dataclass(slots=True)
-class Listing:
-    """A KEYS that runs in steps; `Reads` fills it."""
-
-    epoch: int  # in which it began
-    clock_ms: int  # when it began: keys that had expired by then are not listed
-    keepalive_at: int  # when the origin of a forwarded request last heard of it
-    next: int = 0  # the SCAN cursor at which it goes on
-    count: int = 0  # keys found so far
-    keys: bytearray = field(default_factory=bytearray)  # these keys, as in the reply
 
 
 @dataclass(slots=True, eq=False)

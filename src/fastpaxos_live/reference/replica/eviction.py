@@ -65,7 +65,7 @@ class Eviction:
         self._reads = 0  # that this replica could answer as a follower
         self._ceilings = [INSTANCE_MAX] * DATABASES_MAX  # as `Tables.ceiling` last gave them
         self._near_at = INSTANCE_MAX  # no database is near its ceiling until `Shared.added` is this
-        self._leaving = [(0, 0)] * SLOTS  # by instance: the database of its `_Need`, and the victims from there
+        self._victims_of = [[0] * DATABASES_MAX] * SLOTS  # by instance and database
         admission.may_evict, self._batches.evict = self.may_help, self.add_victims
         admission.meets_ceiling, admission.passes_ceiling = self._meets_ceiling, self._passes_ceiling
         admission.lacks_slots, admission.wait_at_ceiling = self._lacks_slots, self._wait_at_ceiling
@@ -120,9 +120,7 @@ class Eviction:
         need = self._look_at_ceilings()
         left = most - most // GROWN_SHARE + sum(batch.evicted_bytes for batch in self._batches.in_flight.values())
         need.memory, need.for_table = max(dbs.shared.memory - left, 0), max(need.for_table - left, 0)
-        for instance, batch in self._batches.in_flight.items():
-            database, keys = self._leaving[instance % SLOTS]
-            need.keys -= keys if batch.evicted_bytes and database == need.database else 0
+        need.keys -= self._leaving(need.database)
         if need.is_met(0) or not self._admission.log.serving() or not self.may_help():
             return _Need()
         if self._admission.clustering.holds_writes:  # a write now would void the move
@@ -130,6 +128,11 @@ class Eviction:
         if self._revision != self._access.users.revision or dbs.frees_soon():
             return _Need()  # the driver has yet to read new settings, or expired keys will make room
         return _Need() if self._batches.is_disk_full(spec.EVICT_BYTES) else need
+
+    def _leaving(self, database: int) -> int:
+        # Returns the victims of the batches in flight.
+        in_flight = self._batches.in_flight.items()
+        return sum(self._victims_of[instance % SLOTS][database] for instance, batch in in_flight if batch.evicted_bytes)
 
     def _look_at_ceilings(self) -> _Need:
         # Returns the first database with too many keys, and in `for_table` the memory of all with its next table.
@@ -220,7 +223,7 @@ class Eviction:
         """End a batch that is being sealed with the removal of keys, if some must go."""
         if not self._policy or (need := self._need()).is_met(0):
             return
-        keys = need.keys
+        leaving, chosen = [*map(self._leaving, range(DATABASES_MAX))], [0] * DATABASES_MAX
         room = self._admission.config["batch_bytes"] + spec.EVICT_BYTES - len(batch.body)
         items: list[tuple[bytes, bytes]] = []
         for sample in self._victims(spec.EVICT_ROUNDS + batch.count):
@@ -228,11 +231,14 @@ class Eviction:
             if room < 0 and (items or batch.count):
                 break
             items.append((sample.key, sample.version.to_bytes(8, "little") + bytes([sample.database])))
-            batch.evicted_bytes += sample.memory
+            store = self._dbs.of(sample.database)
+            left = store.all_keys - leaving[sample.database] - chosen[sample.database]
+            batch.evicted_bytes += sample.memory + store.freed_by_last(left)
+            chosen[sample.database] += 1
             need.keys -= sample.database == need.database
             if need.is_met(batch.evicted_bytes):
                 break
-        self._leaving[(self._admission.log.proposed() + 1) % SLOTS] = need.database, keys - need.keys
+        self._victims_of[(self._admission.log.proposed() + 1) % SLOTS] = chosen
         if items:
             batch.body += op_encode(OP_EVICT, 0, self._revision, items)
             batch.count += 1

@@ -16,6 +16,8 @@ from ...spec.formats import (
     STREAM_REFUSED,
     STREAM_REPLIES,
     STREAM_RESET,
+    STREAM_TRACKED,
+    STREAM_UNDECLARED,
     STREAM_UNMARKED,
     STREAM_WINDOW,
     LoginPair,
@@ -31,7 +33,7 @@ from ...spec.limits import (
     VALUE_BYTES_MAX,
 )
 from ...spec.rights import LOGIN_PAIR
-from ...spec.types.blocking import ANNOUNCE_US, TRY_LAST
+from ...spec.types.blocking import ANNOUNCE_US, TRY_FIRST
 from ..commands.request import NOTHING, WATCH
 from ..log.paxos import PaxosLog
 from . import connection as machine
@@ -39,6 +41,7 @@ from .client import IN_BLOCKED, IN_TOUCHED, RECALLED, Client, Clients, Scheduler
 from .clock import Clock
 from .parts import Assembly
 from .replies import CUT_OFF, ERR_NOT_DONE, MASTER_CHANGED, TIMED_OUT, Replies
+from .undeclared import Undeclared
 
 _RECORD = packing(StreamRecord)
 _PAIR = packing(LoginPair)
@@ -78,6 +81,7 @@ class Forwarding:
         self.parted = 0  # the stream that has sent parts, and not yet the last frame (parts.py); 0: none
         self.parted_bytes = 0  # of the parts that it has sent
         self.assemblies = [Assembly() for _ in range(REPLICAS_MAX + 1)]  # by origin
+        self.undeclared = Undeclared(replies.pushes, self._offer)
         self.resuming: _Resuming  # the replica sets it
 
     def _offer(self, peer: int, frame: bytes) -> bool:
@@ -99,7 +103,7 @@ class Forwarding:
                 return False
             if not frame.flags & STREAM_UNMARKED and frame.instance and not self._has_record(frame):
                 return False
-            if frame.flags >> 2 & 3 > TRY_LAST or frame.extra & ID_MASK >= STREAMS_MAX:
+            if frame.extra & ID_MASK >= STREAMS_MAX:
                 return False
             if frame.instance:
                 self._on_requests(peer, frame, *logins)
@@ -194,6 +198,7 @@ class Forwarding:
             self.resuming.keep(client, request)
         if client.marks and client.kind != WATCH:
             self.replies.pushes.note_operation(client, client.data, is_executed=False)
+            self.undeclared.on_forwarded(client)
         client.indexed_at = client.followed = 0
         if client.kind == WATCH and client.queue.watch_stream <= RECALLED:
             client.queue.watch_stream = stream.id
@@ -245,12 +250,12 @@ class Forwarding:
         stream = client.stream
         resp = client.resp & ~STREAM_UNMARKED if stream.number else client.resp
         record = _RECORD.pack(stream.number, self.clients.origin) if stream.number and count else b""
-        login = client.login
+        login, attempt = client.login, client.attempt << 2 or STREAM_TRACKED * self.undeclared.are_wanted(client)
         if count and client.other_login:  # the master may have newer users, under which only that one is valid
             login, record = LOGIN_PAIR, record + _PAIR.pack(login, client.other_login)
         return self.log.frame(
             STREAM_DATA, number=stream.sent, instance=count, sent=self.parted_bytes if stream.id == self.parted else 0,
-            flags=resp | stream.database << 4 | client.attempt << 2, extra=stream.id,
+            flags=resp | stream.database << 4 | attempt, extra=stream.id,
             payload=bytes(stream.outbox[:size]) + record, commit=login)
 
     def _send_part(self, client: Client) -> bool:
@@ -316,8 +321,11 @@ class Forwarding:
         if frame.number > stream.answered or frame.sent != stream.received_bytes or not asked:
             self.end(client, CUT_OFF)
             return
-        self.take_replies(client, payload, count, frame.commit)
         stream.received_bytes += len(payload)
+        if frame.flags == STREAM_UNDECLARED:
+            self.undeclared.on_frame(client, frame)
+            return
+        self.take_replies(client, payload, count, frame.commit)
         stream.is_long |= not (payload or count or frame.flags)
         if frame.flags:
             stream.master = 0  # the master ended the stream, and needs no reset
@@ -401,6 +409,8 @@ class Forwarding:
             return
         stream.expected += frame.instance
         client.resp, client.attempt = frame.flags & 1 | 2, frame.flags >> 2 & 3
+        if frame.flags & STREAM_TRACKED == STREAM_TRACKED:
+            client.attempt, stream.is_tracked = TRY_FIRST, True
         requests, stream.number = frame.payload, 0
         if not frame.flags & STREAM_UNMARKED:
             stream.number, stream.origin = _RECORD.unpack(requests[-STREAM_RECORD_BYTES:])
@@ -419,6 +429,8 @@ class Forwarding:
         stream = client.stream
         if client.hint is not None and client.output:
             self.clients.settle_hint(client)
+        if client.connection != machine.CONNECTION_GONE and not self.undeclared.settle(client):
+            return False
         while client.connection != machine.CONNECTION_GONE and (
             client.output or client.connection == machine.CONNECTION_CLOSING
         ):

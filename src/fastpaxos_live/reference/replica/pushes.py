@@ -128,6 +128,12 @@ class Pushes:
                 spec.NOTICE_OPERATION, client.id, client.caching, 0, b"", operation[: op_size(operation, 0)]))
             client.caching = spec.CACHING_NONE
 
+    def note_keys(self, client: Client, read: bytes, caching: int) -> None:
+        """Note a read that a script has made, if its connection is tracked."""
+        if client.marks & spec.MARK_TRACKED:
+            self.take_changes()
+            self._add(Notice(spec.NOTICE_OPERATION, client.id, caching, 0, b"", read))
+
     def note_writes(self, client: Client) -> None:
         """Note that the changes since `take_changes` are those of a tracked connection's script."""
         self.take_changes(client.id)

@@ -4,15 +4,15 @@ from ...codec.ops import asks_time, op_code, op_counts, op_database, op_decode, 
 from ...spec.limits import LEFT_BY_READS, SHOWN_AHEAD_MS
 from ...spec.operations import DUE_TAKES_LONG, MULTIOPS, OP_KEYS, PUBLISHES
 from ..commands.apply import reads_expired, shows_time_left
-from ..commands.follow import is_replica, seen_at
+from ..commands.follow import is_replica
 from ..commands.reply_bounds import reply_bound
-from ..commands.scan import list_step
+from ..commands.scan import Listing, list_step
 from ..log.paxos import PaxosLog
 from ..store.databases import Databases
 from . import connection as machine
 from .admission import Admission
 from .batch import Batches
-from .client import LATE_READ_HOOK, READ_HOOK, WAITS_TURN, Client, Clients, Listing, Scheduler, is_exec
+from .client import LATE_READ_HOOK, READ_HOOK, WAITS_TURN, Client, Clients, Scheduler, is_exec
 from .clock import Clock
 from .forward import Forwarding
 from .replies import MASTER_CHANGED, TIMED_OUT, Replies
@@ -94,31 +94,33 @@ class Reads:
     def _list_keys(self, client: Client) -> bool:
         """Take the next step of the client's KEYS; return whether it has its reply.
 
-        KEYS walks the table in the order of SCAN, and other clients run between its steps. So it has SCAN's guarantee:
-        each key that exists from its beginning to its end is listed, and none twice. All steps belong to one epoch, so
-        the lease check after the last one covers them all.
+        KEYS walks the table in the order of SCAN, and other clients run between its steps. It lists the keys that
+        existed at its first step (store/journal.py). All steps belong to one epoch, so the lease check after the last
+        one covers them all.
         """
         listing, shared, now = client.listing, self.dbs.shared, self.clock.now
+        store = self.dbs.of(op_database(client.data, 0))
         if listing is None or listing.epoch != shared.epoch:  # steps of another epoch may have been stale
             listing = client.listing = Listing(shared.epoch, self.clock.master_ms(), now)
-        if reads_expired(self.dbs, client.data, 0, listing.clock_ms):
-            if self.batches.is_disk_full(left=LEFT_BY_READS):
-                return self.admission.refuse(client, self.batches.disk_error())
-            return self.admission.wait_for_expiry(client)
+        elif listing.is_broken(store):
+            listing.restarts += 1
+            listing.next, listing.count, listing.keys = 0, 0, bytearray()
+        if not listing.next:
+            if reads_expired(self.dbs, client.data, 0, listing.clock_ms):
+                if self.batches.is_disk_full(left=LEFT_BY_READS):
+                    return self.admission.refuse(client, self.batches.disk_error())
+                return self.admission.wait_for_expiry(client)
+            listing.time_ms = self.clock.stamp_ms() if is_replica(self.dbs) else shared.time_ms
         [(pattern, _)] = op_decode(client.data, 0).items
-        with seen_at(self.dbs, self.clock.stamp_ms() if is_replica(self.dbs) else shared.time_ms):
-            step = list_step(self.dbs.of(op_database(client.data, 0)), pattern, listing.next)
-        self.scheduler.charge(step.work)
-        listing.next = step.next
-        listing.count += len(step.keys)
-        listing.keys += b"".join(step.keys)
-        if not step.error and step.next:
+        error, work = list_step(self.dbs, store, pattern, listing)
+        self.scheduler.charge(work)
+        if not error and listing.next:
             silent = client.peer and now - listing.keepalive_at > self.config["write_timeout_us"] // 4
             if silent and self.forwarding.keep_alive(client):
                 listing.keepalive_at = now
             self.scheduler.queue(client)
             return False
-        reply = step.error or b"*%d\r\n" % listing.count + listing.keys
+        reply = error or b"*%d\r\n" % listing.count + listing.keys
         client.output += reply
         client.replies += 1
         client.counts.result(reply, client.command, b"", shared)

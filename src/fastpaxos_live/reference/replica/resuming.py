@@ -129,6 +129,8 @@ class Resuming:
 
     def _relay_own(self, client: Client) -> None:
         stream = client.stream
+        if stream.replies:  # the log does not show what a script has read
+            self.forwarding.undeclared.invalidate_all(client)
         while stream.unanswered and (reply := stream.replies[0] if stream.replies else stream.echo()):
             self.forwarding.take_replies(client, reply, 1, self.log.applied())
 

@@ -249,6 +249,8 @@ class Scripts:
         if reply[:1] != b"-" or not workspace.has_run_reader():  # after -NOSCRIPT, nothing is known
             self._readers.note(client.data, workspace.has_run_reader(), workspace.has_written())
         self.admission.refused_memory += reply in (ERR_OVERSHOOT, ERR_HUGE)
+        if reply and workspace.reading and (keys := workspace.reading.keys()):
+            self.admission.forwarding.undeclared.tell(client, keys)
         return reply
 
     def _answer_read(self, client: Client, reply: bytes) -> None:

@@ -43,6 +43,7 @@ from .client import Batch, Client
 from .local import time_reply
 from .pushes import Pushes
 from .tap import Tap
+from .undeclared import Reading, is_tracked
 
 Driver = Callable[[list[bytes], int, int], bytes]  # see `interfaces.ReplicaDriver.answer_scripts`
 
@@ -74,6 +75,7 @@ class Workspace:
         self._base = 0  # bytes of the batch that the copies ignore
         self._writes_cost = self._earlier_cost = 0  # of the writes on the copies; of those before the request
         self._has_met_due = self._has_tried_write = False  # of the request
+        self.reading: Reading | None = None  # if the request's connection is tracked
         self._log_ms = 0  # the log time
         self._us: int | None = None  # the microseconds of the request's TIME, once it has asked
         self.next_us: Callable[[int], int] = lambda time_ms: 0  # see `Scripts._next_us`
@@ -117,6 +119,7 @@ class Workspace:
         self._deadline, self._has_seen_time, self._us = 0.0, False, None
         self._runner.called.clear()
         self._caught.clear()
+        self.reading = Reading(operation) if is_tracked(client) else None
         self._log_ms = log_time
         self._earlier_cost = self._writes_cost
         self._has_tried_write = False
@@ -377,7 +380,10 @@ class Workspace:
         elif kind == SELECT:
             self._selected, reply = data[0], OK
         elif kind != REPLY:
-            self._client.has_read |= kind == READ and op_code(data, 0) not in spec.PUBLISHES
+            if kind == READ and op_code(data, 0) not in spec.PUBLISHES:
+                self._client.has_read = True
+                if self.reading:
+                    self.reading.note(data)
             self._may_grow |= kind == WRITE  # as in Redis: a script that has begun to write is not stopped half-way
             reply = self.execute(op_place(data, self._selected), resp)
         self.may_undo |= reply is not None and reply.startswith(errors.REFUSALS_BY_LIMITS)

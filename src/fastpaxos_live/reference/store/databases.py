@@ -190,6 +190,11 @@ class Databases:
         """Return the databases that have this key."""
         return {number for number, store in self._used() if number < DATABASES_MAX and store.peek(key) is not None}
 
+    def end_journals(self) -> None:
+        """Let all calls of KEYS begin again."""
+        for store in self._stores.values():
+            store.journal = None
+
     def flush(self, store: Store) -> None:
         """Remove the keys of one database."""
         if self.shared.feed.is_on:

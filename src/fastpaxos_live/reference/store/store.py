@@ -25,7 +25,7 @@ A value is a string or a collection (collection.py). `get` and `whole` raise Wro
 on strings can forget that check; `find` returns an entry of any type.
 
 Each change also counts the memory that the store needs: that of the compiled core, in both. Cleared tables do not
-count, since they are soon freed.
+count, nor the previous one of a table that shrinks, since they are soon freed.
 """
 
 from bisect import bisect_left, insort
@@ -68,6 +68,7 @@ from .entry import (
     with_whole,
 )
 from .expiry import Deadlines, Expiry
+from .journal import ABSENT, Journal
 from .pieces import add_piece
 from .snapshot import Part, Place, Taken, bits_reversed
 from .table import Shared, Tables
@@ -100,6 +101,7 @@ class Store(Tables):
         self.number = number  # of the database; SWAPDB changes it
         self._taken = 0  # its number when the snapshot in progress began
         self._part: Part | None = None  # its part of that snapshot, until it is cleared
+        self.journal: Journal | None = None  # for the calls of KEYS in progress; without it they begin again
         self._begin()
 
     def _begin(self) -> None:
@@ -298,6 +300,7 @@ class Store(Tables):
         if version is None and self.peek(key) is None:
             self.shared.created.create(key, self.number, self.shared.stamp)
         old = self.entries.get(key)
+        self._note(key, ABSENT if old is None else old.deadline, deadline_ms)
         if old is None:
             self.longest = max(self.longest, len(key))
             self._insert()
@@ -338,6 +341,7 @@ class Store(Tables):
             if (c := self.collection(key, writes=True)) is not None:
                 self.put_settled(key, c, deadline_ms)
             return
+        self._note(key, old.deadline, deadline_ms)
         self._remove(key, old, value_stays=True)
         new = sealed(old.value, entry_digest(old), deadline_ms, old.form, self.shared.stamp)
         self._add(key, with_whole(new, old.whole) if len(old.value) > EDITED_BYTES else new._replace(trees=old.trees))
@@ -370,7 +374,15 @@ class Store(Tables):
             self.expiry.add(self._expiry_of(key, entry))
             self._account(DUE_BYTES)
 
+    def _note(self, key: bytes, before: int, after: int) -> None:
+        # Tells the journal of an entry that comes, goes, or gets another deadline.
+        if self.journal is not None and self.journal.must_end(self.shared.time_ms, self.memory):
+            self.journal = None
+        if self.journal is not None and not self.shared.cluster.is_foreign(key):
+            self.journal.note(key, before, after)
+
     def drop(self, key: bytes, entry: Entry) -> None:
+        self._note(key, entry.deadline, ABSENT)
         self._remove(key, entry)
         if self._order is not None:
             del self._order[bisect_left(self._order, self.rank(key))]
@@ -504,6 +516,7 @@ class Store(Tables):
 
     def clear(self) -> None:
         """Remove all keys. `Shared.flush` comes before, so that cleared slots do not accumulate."""
+        self.journal = None
         if self.entries or self.old_slots or self.slots > SLOTS_OF_STORE_MIN:
             self.shared.changes += len(self.entries)
             if self.shared.snapshot is not None and self._part is not None:

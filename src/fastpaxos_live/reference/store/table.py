@@ -63,6 +63,7 @@ class Shared:
         self.evicted = 0  # keys so far
         self.timed_fields = 0  # that the present log entry has given a deadline
         self.changes = 0  # by writes so far, as Redis counts them: a MSET has several
+        self.journals = 0  # that were begun so far
         self.choices = 0  # by RANDOMKEY
         self.snapshot: Snapshot | None = None  # the one in progress
         self.used: dict[tuple[object, bytes], Collection] = {}  # large ones since `check_used`, by store and key
@@ -118,7 +119,20 @@ class Tables:
         self.shared.memory += more
 
     def _slot_memory(self) -> int:
-        return SLOT_BYTES * (self.slots + self._before + (2 * self.slots if self._prepares else 0))
+        # The previous table does not count if it was larger, like a cleared one: it is soon freed.
+        return SLOT_BYTES * (self.slots + self._before * (not self.shrinks) + 2 * self.slots * self._prepares)
+
+    def freed_by_last(self, keys: int) -> int:
+        """Return the bytes of tables that the removal of a key frees, once removals have left that many."""
+        return SLOT_BYTES * (self._slots_with(keys) - self._slots_with(keys - 1)) if keys > 0 else 0
+
+    def _slots_with(self, keys: int) -> int:
+        slots = self.slots
+        if self._prepares and 2 * keys >= slots:
+            return 3 * slots
+        while SPARSE_SLOTS * keys < slots and slots > SLOTS_OF_STORE_MIN:
+            slots = max(slots // SHRUNK_PART, SLOTS_OF_STORE_MIN)
+        return slots
 
     def ceiling(self, keys: int, limit: int) -> tuple[int, int]:
         """Return how many keys it takes without a table that exceeds the limit, and the memory of all with that table.
@@ -158,21 +172,22 @@ class Tables:
 
     def _after_removal(self, keys: int) -> None:
         # A key was removed, and that many are left.
+        if self._prepares and 2 * keys < self.slots:
+            self._prepares = False
+            self._account(-2 * SLOT_BYTES * self.slots)
         if self.old_slots:
             self.move(SPARSE_MOVED if self.shrinks else MOVED_SLOTS)
         elif 0 < SPARSE_SLOTS * keys < self.slots:
-            self._account(-2 * SLOT_BYTES * self.slots * self._prepares)
-            self._prepares = False
             self.old_slots = self._before = self.slots
             self.slots //= SHRUNK_PART
-            self._account(SLOT_BYTES * self.slots)
+            self._account(SLOT_BYTES * (self.slots - self._before))
 
     def move(self, count: int) -> int:
         """Move some slots of the previous table; return how many."""
         moved = min(count, self.old_slots)
         self.old_slots -= moved
         if moved and not self.old_slots:
-            self._account(-SLOT_BYTES * self._before)
+            self._account(0 if self.shrinks else -SLOT_BYTES * self._before)
             self._before = 0
         return moved
 

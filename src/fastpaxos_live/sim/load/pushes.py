@@ -23,6 +23,7 @@ if TYPE_CHECKING:
 CHANNEL, PATTERN = b"news", b"n*s"
 NO_KEY = b"never"  # to delete it makes a transaction a write
 SCRIPT = b"return redis.call('PUBLISH', ARGV[1], ARGV[2])"
+UNDECLARED = b"return redis.call('GET', ARGV[1])"
 PATIENCE_LEASES = 8  # for a reply
 TIMES = b"return {redis.call('TIME'), redis.call('TIME')}"
 BURST, BURST_SHARE = 300, 0.02  # so many of them can use up the microseconds of a millisecond
@@ -206,7 +207,8 @@ class Cacher(Pushed):
         missing = [key for key in self._keys if key not in self._cache]
         opting = [((b"CLIENT", b"CACHING", b"YES"), self.must)] if b"OPTIN" in self._options else []
         for key in self.random.sample(missing, min(len(missing), 3)):
-            self.ask(*opting, ((b"GET", key), partial(self._on_value, key)))
+            read = (b"EVAL_RO", UNDECLARED, b"0", key) if self.random.random() < 0.3 else (b"GET", key)
+            self.ask(*opting, (read, partial(self._on_value, key)))
 
     def _on_value(self, key: bytes, reply: bytes | None) -> None:
         if not isinstance(reply, Error):
