@@ -218,6 +218,21 @@ def test_an_undeclared_key_that_may_have_changed_is_invalidated_after_the_reply(
     assert cell.heard("follower") == bulk(b"old") + invalid(b"k")
 
 
+@pytest.mark.long
+def test_undeclared_keys_that_find_the_channel_full_invalidate_all(cell: Talking) -> None:
+    cell.ask("follower", "HELLO 3; CLIENT TRACKING ON")
+    cell.stuck.add((cell.serving, cell.follower, 1))
+    id, conn = cell.places["master"]
+    for size in *[1 << 20] * 70, *[30_000] * 40:
+        cell[id].feed_client(conn, request(b"PUBLISH", b"c", bytes(size)))
+        cell.until(lambda: cell.heard("master"))
+    hub = cell.hub(cell.follower)
+    assert cell.ask("follower", f"EVAL {UNDECLARED}{'k' * 60_000}") == b""
+    cell.stuck.clear()
+    cell.idle()
+    assert cell.heard("follower").startswith(b"_\r\n" + ALL_INVALID) and not hub.tracking.table
+
+
 def test_the_reply_of_a_script_that_only_the_log_has_brought_invalidates_all(cell: Talking) -> None:
     cell.ask("master", "SET k v")
     cell.ask("follower", "HELLO 3; CLIENT TRACKING ON")

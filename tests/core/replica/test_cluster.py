@@ -11,6 +11,7 @@ from tests.kit.moves import AWAITED, MOVING, OTHER, OWN, THEIRS, WANTED, Owner, 
 from fastpaxos_live.codec.ops import op_encode
 from fastpaxos_live.codec.stamps import EPOCHS, epoch_at
 from fastpaxos_live.host.cluster.reign import Step, steps_encode
+from fastpaxos_live.reference.commands import scan
 from fastpaxos_live.spec import errors, events, pushes
 from fastpaxos_live.spec.cluster import (
     PHASE_IDLE,
@@ -20,7 +21,7 @@ from fastpaxos_live.spec.cluster import (
     STEP_MAP,
     STEP_SWEEP,
 )
-from fastpaxos_live.spec.limits import STAMPS_AHEAD, STAMPS_LOST
+from fastpaxos_live.spec.limits import KEYS_SLOTS_MAX, STAMPS_AHEAD, STAMPS_LOST, WORK_MAX
 from fastpaxos_live.spec.operations import OP_DEL, PUBLISH_RELAYED
 
 MOVED, GONE = f"-MOVED {MOVING} {OTHER}", f"-GONE {MOVING} {OTHER}"
@@ -181,13 +182,29 @@ def test_only_plain_messages_of_own_clients_are_relayed(core):
 
 
 # --- keys that a move has left
+@pytest.mark.parametrize("read", ["KEYS {m}*", "DBSIZE"])
+def test_a_slot_that_comes_between_the_steps_of_a_listing_counts_as_a_whole(core, read, monkeypatch):
+    for name, value in ("KEYS_SLOTS_MAX", 0), ("SCAN_KEYS_MAX", 8), ("LOOKUP_BYTES", WORK_MAX // 8):
+        monkeypatch.setattr(scan, name, value)  # the reference core would take long for a large table
+    cell, others = Owner(core), KEYS_SLOTS_MAX if core == "cython" else 200
+    cell.say(*(f"SET {{m}}{at} v" for at in range(100)))
+    for first in range(0, others, 8192):
+        cell.say("MSET " + " ".join(f"{{a}}{at} v" for at in range(first, min(first + 8192, others))))
+    cell.give()
+    cell.post(read)
+    cell.run(5000)
+    cell.serve()
+    [reply] = cell.answers(1)
+    assert reply == others + 100 if read == "DBSIZE" else len(reply) == 100
+
+
 def test_foreign_keys_are_not_listed(core):
     cell = Owner(core)
     cell.say("MSET " + " ".join(f"{{m}}{at} v" for at in range(200)))
     cell.give()
-    assert cell.say("KEYS *", "SCAN 0 COUNT 1000", "DBSIZE") == [[], ["0", []], 200]
+    assert cell.say("KEYS *", "SCAN 0 COUNT 1000", "DBSIZE") == [[], ["0", []], 0]
     cell.say("SET a 1")
-    assert cell.say("KEYS *", "SCAN 0 COUNT 1000") == [["a"], ["0", ["a"]]]
+    assert cell.say("KEYS *", "SCAN 0 COUNT 1000", "DBSIZE") == [["a"], ["0", ["a"]], 1]
     assert {*cell.say(*["RANDOMKEY"] * 20)} - {error(errors.ERR_RANDOM)} == {"a"}  # as among many expired keys
 
 

@@ -219,7 +219,13 @@ cdef inline bint db_lists_at_once(const Store *s) noexcept nogil:
     return db_visited(s) * (s.mask + 1) <= KEYS_SLOTS_MAX
 
 
-# A KEYS that has begun.
+cdef inline bint db_counts_in_steps(const Databases *all) noexcept nogil:
+    # Whether DBSIZE must look at each key, since a move has brought or left some that are not this cell's.
+    cdef const Cluster *cluster = &all.shared.cluster
+    return cluster.record.phase != PHASE_IDLE and cluster.owners != NULL and not cluster.record.is_suspended
+
+
+# A KEYS that has begun, or such a DBSIZE.
 cdef struct Listing:
     uint64_t epoch         # in which it began
     uint64_t clock_ms      # when it began: keys that had expired by then are not listed
@@ -240,20 +246,23 @@ cdef inline bint listing_is_broken(const Listing *listing, const Store *s) noexc
 
 cdef const char *db_list(Databases *all, const char *op, Listing *listing, Buf *keys, uint64_t *work) noexcept nogil:
     # Take a step of KEYS. A small table needs only one. Add the matching keys to `keys`, and count `work`. Return an
-    # error, or NULL. `op` may lie in `keys`.
+    # error, or NULL. `op` may lie in `keys`. DBSIZE only counts the keys.
     cdef Store *s = db_of(all, op)
-    cdef uint64_t log_ms = all.shared.time_ms
+    cdef uint64_t time_ms = all.shared.time_ms
     cdef const char *error
     cdef Item pattern
     cdef Glob glob
-    db_item(op + OP_BYTES, &pattern)
+    if db_op_code(op) == OP_KEYS:
+        db_item(op + OP_BYTES, &pattern)
+    else:
+        pattern.key, pattern.key_size, keys = b"*", 1, NULL
     if not glob_read(&glob, pattern.key, pattern.key_size):
         return REPLY_ERR_PATTERN
     if not listing.next:
         journal_join(s, listing.time_ms)
         listing.journal = s.journal.id
         listing.begin = listing.taken = s.journal.newest
-    s.journal.used_ms, all.shared.time_ms = log_ms, listing.time_ms
+    s.journal.used_ms, all.shared.time_ms = time_ms, listing.time_ms
     work[0] = <uint64_t>WORK_ARGUMENT * pattern.key_size
     error = listing_step(listing, s, &glob, &pattern, keys, work)
     while error == NULL and listing.next and listing.restarts >= KEYS_RESTARTS_MAX:
@@ -261,7 +270,7 @@ cdef const char *db_list(Databases *all, const char *op, Listing *listing, Buf *
             error = REPLY_ERR_KEYS
         else:
             error = listing_step(listing, s, &glob, &pattern, keys, work)
-    all.shared.time_ms = log_ms
+    all.shared.time_ms = time_ms
     if error != NULL or not listing.next:
         journal_leave(s)
     glob_free(&glob)
@@ -286,7 +295,8 @@ cdef const char *listing_step(
     if is_within:
         if listing.taken > listing.begin:
             scan_skip_noted(&scan, s.journal, listing.begin)
-        scan_write(keys, &scan)
+        if keys != NULL:
+            scan_write(keys, &scan)
         listing.count += scan.count
         listing.next = scan.next
     buf_free(&scan.found)
@@ -311,7 +321,8 @@ cdef bint listing_add_former(
         if journal_was_visible(journal, &noted, key, listing.begin, listing.time_ms):
             work[0] += LOOKUP_BYTES + key.size
             if glob_matches(glob, key.at, key.size):
-                reply_bulk(keys, key.at, key.size)
+                if keys != NULL:
+                    reply_bulk(keys, key.at, key.size)
                 listing.count += 1
     return glob.work >= 0
 

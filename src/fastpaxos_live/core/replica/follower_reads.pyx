@@ -35,7 +35,7 @@ cdef inline bint follower_needs_master(ReplicaState *replica, Client *c) noexcep
     cdef char moved[MOVED_BYTES]
     cdef const char *read = request_op(c)
     return (
-        db_op_code(read) == OP_KEYS
+        request_is_listing(replica, c)
         or db_op_has(read, PUBLISHES)
         or replica_moved(replica, c, moved)
         or not admit_read(replica, c)

@@ -10,7 +10,7 @@ cdef bint replica_read(ReplicaState *replica, Client *c) noexcept nogil:
         return False
     if db_unlikely(not replica.clock.is_relied_on):
         replica.clock.is_relied_on = db_shows_time_left(&replica.dbs, request_op(c))
-    if db_op_code(request_op(c)) == OP_KEYS:
+    if request_is_listing(replica, c):
         return what == DO_RUN and replica_keys(replica, c)
     if what == DO_HOOK:
         if c.batch == replica.open:
@@ -67,6 +67,16 @@ cdef bint replica_read_through_log(ReplicaState *replica, Client *c) noexcept no
     replica.admitted_at = replica.now
     replica.open.force = True
     return True
+
+
+cdef inline bint request_is_listing(const ReplicaState *replica, Client *c) noexcept nogil:
+    # Whether the client's read takes the steps of KEYS.
+    cdef const char *op = request_op(c)
+    if not db_unlikely(ON_ALL_KEYS[db_op_code(op)]):
+        return False
+    if db_op_code(op) == OP_DBSIZE:
+        return db_counts_in_steps(&replica.dbs) or request_size(c) > db_op_size(op)
+    return db_op_code(op) == OP_KEYS
 
 
 # KEYS walks the table in the order of SCAN, and other clients run between its steps. It lists the keys that existed at
@@ -131,7 +141,7 @@ cdef void keys_reply(ReplicaState *replica, Client *c, uint64_t count, const cha
     if error != NULL:
         reply_text(output, error)
     else:
-        reply_number(output, c'*', <int64_t>count)
+        reply_number(output, c'*' if db_op_code(request_op(c)) == OP_KEYS else c':', <int64_t>count)
     count_reply(&replica.counts, output, before, c.request.command)
     if error != NULL:
         c.request.data.end = size

@@ -16,6 +16,7 @@ from ...codec.glob import Glob, PatternTooLong, pattern_work
 from ...codec.integer import parse_integer
 from ...codec.ops import Operation, op_decode
 from ...codec.reply import TYPE_NAMES, array, bulk
+from ...spec.cluster import PHASE_IDLE
 from ...spec.collections import TYPE_NONE, TYPE_STRING
 from ...spec.errors import ERR_KEYS, ERR_PATTERN, ERR_RANDOM, ERR_REPLY, ERR_SYNTAX, ERR_WORK
 from ...spec.levels import LEVEL_REDIS_7_4
@@ -193,9 +194,15 @@ def _lists_at_once(store: Store) -> bool:
     return store.visited * store.slots <= KEYS_SLOTS_MAX
 
 
+def counts_in_steps(all: Databases) -> bool:
+    """Return whether DBSIZE must look at each key, since a move has brought or left some that are not this cell's."""
+    cluster = all.shared.cluster
+    return cluster.record.phase != PHASE_IDLE and bool(cluster.map) and not cluster.record.is_suspended
+
+
 @dataclass(slots=True)
 class Listing:
-    """A KEYS that has begun."""
+    """A KEYS that has begun, or such a DBSIZE."""
 
     epoch: int  # in which it began
     clock_ms: int  # when it began: keys that had expired by then are not listed

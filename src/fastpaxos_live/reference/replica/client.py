@@ -19,15 +19,16 @@ from ...spec.limits import (
     REPLICAS_MAX,
     REQUEST_SLACK,
 )
-from ...spec.operations import MULTIOP_PLAIN, MULTIOPS, PARTS_BYTES_MAX
+from ...spec.operations import MULTIOP_PLAIN, MULTIOPS, OP_DBSIZE, OP_KEYS, PARTS_BYTES_MAX
 from ...spec.rights import LOGIN_ANONYMOUS, LOGIN_UNNAMED, STRANGER_BULK_BYTES_MAX
 from ..commands.bounds import Growth
 from ..commands.dispatch import COMMANDS
 from ..commands.parse import REQUEST, TOO_LARGE, Parser
 from ..commands.rehash import Changes
 from ..commands.request import NOTHING, REPLY
-from ..commands.scan import Listing
+from ..commands.scan import Listing, counts_in_steps
 from ..commands.sizes import parts_bytes_max
+from ..store.databases import Databases
 from . import connection as machine
 from .counts import Counts
 
@@ -444,6 +445,13 @@ class Client:
         self.queue.clear()
         self.queue.drop_recalled()
         self.kind, self.data, self.listing = NOTHING, b"", None
+
+
+def is_listing(all: Databases, client: Client) -> bool:
+    """Return whether the client's read takes the steps of KEYS."""
+    if (opcode := op_code(client.data, 0)) == OP_DBSIZE:
+        return counts_in_steps(all) or client.listing is not None
+    return opcode == OP_KEYS
 
 
 def is_exec(client: Client) -> bool:

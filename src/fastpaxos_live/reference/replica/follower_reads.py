@@ -7,13 +7,13 @@ that have arrived. They are answered once that instance is applied, however long
 
 from collections.abc import Callable
 
-from ...codec.ops import op_code, op_has
-from ...spec.operations import OP_KEYS, PUBLISHES
+from ...codec.ops import op_has
+from ...spec.operations import PUBLISHES
 from ..commands.apply import reads_expired, shows_time_left
 from ..log.paxos import PaxosLog
 from ..store.databases import Databases
 from .admission import Admission
-from .client import WAITS_TURN, Client, Scheduler
+from .client import WAITS_TURN, Client, Scheduler, is_listing
 from .clock import Clock
 from .replies import Replies
 
@@ -56,7 +56,7 @@ class FollowerReads:
         # Only the master has the time, and the other cases get its redirection or refusal.
         read = client.data
         return bool(
-            op_code(read, 0) == OP_KEYS
+            is_listing(self.dbs, client)
             or op_has(read, PUBLISHES)
             or self.admission.moved(client)
             or self.admission.admit_read(client)

@@ -12,7 +12,7 @@ from ..store.databases import Databases
 from . import connection as machine
 from .admission import Admission
 from .batch import Batches
-from .client import LATE_READ_HOOK, READ_HOOK, WAITS_TURN, Client, Clients, Scheduler, is_exec
+from .client import LATE_READ_HOOK, READ_HOOK, WAITS_TURN, Client, Clients, Scheduler, is_exec, is_listing
 from .clock import Clock
 from .forward import Forwarding
 from .replies import MASTER_CHANGED, TIMED_OUT, Replies
@@ -51,7 +51,7 @@ class Reads:
             return False
         if not self.clock.is_relied_on:
             self.clock.is_relied_on = shows_time_left(self.dbs, client.data, 0)
-        if op_code(client.data, 0) == OP_KEYS:
+        if is_listing(self.dbs, client):
             return what == machine.DO_RUN and self._list_keys(client)
         if what == machine.DO_HOOK:
             assert client.batch is not None
@@ -111,8 +111,10 @@ class Reads:
                     return self.admission.refuse(client, self.batches.disk_error())
                 return self.admission.wait_for_expiry(client)
             listing.time_ms = self.clock.stamp_ms() if is_replica(self.dbs) else shared.time_ms
-        [(pattern, _)] = op_decode(client.data, 0).items
-        error, work = list_step(self.dbs, store, pattern, listing)
+        is_count = op_code(client.data, 0) != OP_KEYS
+        error, work = list_step(self.dbs, store, b"*" if is_count else op_decode(client.data, 0).items[0][0], listing)
+        if is_count:
+            listing.keys.clear()
         self.scheduler.charge(work)
         if not error and listing.next:
             silent = client.peer and now - listing.keepalive_at > self.config["write_timeout_us"] // 4
@@ -120,7 +122,7 @@ class Reads:
                 listing.keepalive_at = now
             self.scheduler.queue(client)
             return False
-        reply = error or b"*%d\r\n" % listing.count + listing.keys
+        reply = error or (b":%d\r\n" if is_count else b"*%d\r\n") % listing.count + listing.keys
         client.output += reply
         client.replies += 1
         client.counts.result(reply, client.command, b"", shared)
