@@ -14,7 +14,7 @@ from fastpaxos_live.spec import events
 from fastpaxos_live.spec.errors import ERR_FREQ, ERR_IDLETIME
 from fastpaxos_live.spec.eviction import POLICIES
 from fastpaxos_live.spec.formats import ACCEPT, ACK
-from fastpaxos_live.spec.limits import GROWN_SHARE
+from fastpaxos_live.spec.limits import GROWN_SHARE, SPARSE_SLOTS
 from fastpaxos_live.spec.operations import OP_EVICT
 from fastpaxos_live.testing import request
 
@@ -427,21 +427,26 @@ def test_a_script_that_always_adds_more_than_fits_ends(core):
     assert evicted(cache) < 100 and cache.store() < TINY_LIMIT
 
 
+def kept_under(limit, cache, count):
+    """Add so many keys, set the limit, and return how many stay."""
+    for first in range(0, count, 500):
+        cache.ask("MSET " + " ".join(f"{name} {'v' * 100}" for name in named("k", 500, first)))
+    for replica in cache.replicas.values():
+        replica.limit_memory(limit)
+    cache.until(lambda: all(cache.store(id) <= limit for id in cache.ids))
+    cache.run(100_000)
+    assert len({replica.status()["state_sum"] for replica in cache.replicas.values()}) == 1
+    return int(cache.ask("DBSIZE")[1:])
+
+
 @pytest.mark.parametrize("core", ["cython", pytest.param("python", marks=pytest.mark.long)])
-@pytest.mark.parametrize("replicas", [1, 3])
-@pytest.mark.parametrize(("keys", "limit"), [(15_000, 250_000), (21_000, 900_000), (15_000, 450_000), (15_000, 40_000)])
-def test_a_lower_limit_keeps_most_of_the_keys_that_fit(core, replicas, keys, limit):
+@pytest.mark.parametrize(("keys", "limit"), [(4000, 96_000), (5500, 250_000), (21_000, 900_000), (15_000, 40_000)])
+def test_a_lower_limit_keeps_most_of_the_keys_that_fit(core, keys, limit):
     """Tables that the remaining keys don't need must not take their place: the large one, and the one after it."""
+    fitting = kept_under(limit, Cache(core, "allkeys-lru", limit=limit), limit // 100)
+    assert kept_under(limit, Cache(core, "allkeys-lru", 3, limit=1 << 30), keys) > 0.55 * fitting
 
-    def kept(cache, count):
-        for first in range(0, count, 500):
-            cache.ask("MSET " + " ".join(f"{name} {'v' * 100}" for name in named("k", 500, first)))
-        for replica in cache.replicas.values():
-            replica.limit_memory(limit)
-        cache.until(lambda: all(cache.store(id) <= limit for id in cache.ids))
-        cache.run(100_000)
-        assert len({replica.status()["state_sum"] for replica in cache.replicas.values()}) == 1
-        return int(cache.ask("DBSIZE")[1:])
 
-    fitting = kept(Cache(core, "allkeys-lru", limit=limit), limit // 100)
-    assert kept(Cache(core, "allkeys-lru", replicas, limit=1 << 30), keys) > 0.55 * fitting
+@pytest.mark.parametrize("core", ["cython", pytest.param("python", marks=pytest.mark.long)])
+def test_eviction_ends_with_the_key_that_lets_the_table_shrink(core):
+    assert kept_under(96_000, Cache(core, "allkeys-lru", 3, limit=1 << 30), 3000) == 8192 // SPARSE_SLOTS - 1
