@@ -229,11 +229,11 @@ def test_files_of_a_move_show_only_their_own_slots(tmp_path, said):
         large = key_in(LOW, "list")
         for _ in range(60):
             ask(old, "RPUSH", large, *[b"x" * 1000] * 1000)
-        own = new.client(1).info("keyspace")
+        own = ask(new, "DBSIZE")
         with ThreadPoolExecutor() as pool:
             moving = pool.submit(subprocess.run, [*PROGRAM, "cluster", "move", new.addresses(), "0-8191"])
             with new.client(1) as there:
-                while there.info("keyspace") == own:
+                while there.info("keyspace")["db0"]["keys"] == own:
                     assert not moving.done()
             old.pause(1)
             try:
