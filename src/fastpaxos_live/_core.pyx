@@ -55,6 +55,7 @@ cdef class Replica(LogInterface):
         s.value_bytes_max = config["value_bytes_max"]
         s.wait_master_us = config["wait_master_us"]
         s.write_timeout_us = config["write_timeout_us"]
+        s.wait_majority_us = config.get("wait_majority_us", 0)
         s.work_max = config.get("work_max", WORK_MAX)
         s.meanwhile_bytes = config.get("meanwhile_bytes", GROWN_MEANWHILE)
         s.step_cost_max = config.get("step_cost_max", SCRIPT_COST_MAX)
@@ -192,8 +193,19 @@ cdef class Replica(LogInterface):
     def deferred(self, uint32_t conn) -> list:
         return deferred_notes(self.client(conn))
 
-    def answer_deferred(self, uint32_t conn, list replies not None):
-        deferred_answer(&self.state, self.client(conn), replies)
+    def answer_deferred(self, uint32_t conn, list replies not None, bytes late not None):
+        deferred_answer(&self.state, self.client(conn), replies, late)
+
+    def withheld(self, uint32_t conn) -> bytes:
+        cdef Queue *q = &self.client(conn).queue
+        return q.late.data[q.late.start:q.late.end] if q.is_withheld else b""
+
+    def count_error(self, bytes reply not None):
+        count_error(&self.state.counts, reply, len(reply))
+
+    def is_watching(self, uint32_t conn) -> bool:
+        cdef Queue *q = &self.client(conn).queue
+        return q.watching > 0 or q.watch_stream > 0
 
     def set_client(self, uint32_t conn, int resp, bint redirect, bint readonly=False):
         cdef Client *c = self.client(conn)
@@ -372,9 +384,6 @@ cdef class Replica(LogInterface):
     def tap_all(self, bint on):
         self.state.tap.shows_all = on
         tap_arm(&self.state.tap)
-
-    def tap_client(self, uint32_t conn, bint on):
-        tap_mark(&self.state.tap, self.client(conn), on)
 
     def drain_tap(self) -> list:
         return tap_drain_shown(&self.state.tap.shown)

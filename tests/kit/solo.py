@@ -1,5 +1,6 @@
 """A replica with the commands that Python answers, without sockets or files."""
 
+from collections.abc import Callable
 from dataclasses import replace
 from pathlib import Path
 
@@ -13,6 +14,7 @@ from fastpaxos_live.testing import request
 
 WALL_MS = 1_800_000_000_000
 TURNS_MAX = 1000
+OWN = 999  # the connection of the replica to itself
 
 
 def cell_of(replicas: int) -> CellConfig:
@@ -29,7 +31,7 @@ class Solo:
         self.replica = load_core(core).Replica(replica_config(self.cell, "r1", seed=1) | settings)
         self.waited_us = 0  # by the service, whose waits take none of the replica's time
         self.clock = Clock(lambda: self.waited_us)
-        self.service = bare_service(self.replica, self.cell, "r1", self.clock)
+        self.service = bare_service(self.replica, self.cell, "r1", self.clock, send_own=self._send_own)
         self.now = 0
         self.replica.start(0, WALL_MS)
         for _ in range(TURNS_MAX):
@@ -52,6 +54,17 @@ class Solo:
     def open(self, conn: int) -> None:
         self.replica.open_client(conn)
         self.service.on_open(conn, f"127.0.0.1:{50000 + conn}")
+
+    def _send_own(self, login: int, data: bytes, then: Callable[[bytes], None]) -> None:
+        def exchange() -> None:
+            self.open(OWN)
+            self.service.own_newest(login)
+            reply = self.send(data, OWN)
+            self.replica.close_client(OWN)
+            self.service.on_close(OWN)
+            then(reply)
+
+        self.clock.call_later(0, exchange)
 
     def send(self, data: bytes, conn: int = 1) -> bytes:
         """Return the reply to whole requests."""

@@ -66,7 +66,7 @@ def test_only_events_change_a_connection() -> None:
     changed = {path.name for path in files if state.search(path.read_text())}
     assert changed == {"invariants.pyx"}  # corrupts clients on purpose, to test its checks
     client = (package / "core/replica/client.pyx").read_text().partition("cdef struct Client:")[2].partition("\n\n")[0]
-    assert re.findall(r"bint (\w+)", client) == ["redirect", "readonly", "packs", "is_tapped"]
+    assert re.findall(r"bint (\w+)", client) == ["redirect", "readonly", "packs"]
 
 
 def test_assignments_to_machines_are_seen(tmp_path: Path) -> None:

@@ -47,7 +47,8 @@ MUTANTS = (
     ),
     Mutant(
         "let the open batch wait without an end", "reference/replica/batch",
-        "if self.open.hooks and self.clock.now - self.open.opened_us > limit:", "if False:",
+        "if self.open.hooks and (self.clock.now - self.open.opened_us > limit or self._overdue_in(self.open, limit)):",
+        "if False:",
         "hang",
     ),
     Mutant(
@@ -174,8 +175,8 @@ MUTANTS = (
     ),
     Mutant(
         "say of what timed out in flight that it was not done", "reference/replica/batch",
-        "                    self.replies.fail_unknown(client, TIMED_OUT)\n",
-        "                    client.write(ERR_NOT_DONE[TIMED_OUT])\n",
+        "self.replies.fail_unknown(client, TIMED_OUT)\n                self._account()",
+        "client.write(ERR_NOT_DONE[TIMED_OUT])\n                self._account()",
         "open_loop",
     ),
     Mutant(

@@ -12,10 +12,12 @@ from tests.cell import test_settings as settings
 from tests.core.commands import test_changes as changes
 from tests.core.log import test_protocol as protocol
 from tests.core.log import test_tokens as tokens
+from tests.core.replica import test_admission as admission
 from tests.core.replica import test_blocking as blocking
 from tests.core.replica import test_boost as boost
 from tests.core.replica import test_clock_offset as clock_offset
 from tests.core.replica import test_cluster as cluster
+from tests.core.replica import test_deadlines as deadlines
 from tests.core.replica import test_futile as futile
 from tests.core.replica import test_long_steps as long_steps
 from tests.core.replica import test_moves as moves
@@ -27,6 +29,7 @@ from tests.core.replica import test_script_neighbours as neighbours
 from tests.core.replica import test_script_waits as waits
 from tests.kit import cells, hand
 from tests.pushes import test_pushes as pushes
+from tests.server import test_exec_effects as effects
 
 from fastpaxos_live.host.cluster import calls, source
 from fastpaxos_live.mutants.core_mutant import PACKAGE, load_mutant
@@ -36,6 +39,7 @@ from fastpaxos_live.sim.runs.simulation import Simulation
 
 APPLY = "reference/commands/apply"
 BATCH = "reference/replica/batch"
+DEADLINES = "reference/replica/deadlines"
 FUTILE = "reference/replica/futile"
 LATE_READ = reads.test_a_read_behind_a_write_in_flight_is_not_answered_without_a_lease
 RESUMING = "reference/replica/resuming"
@@ -61,6 +65,37 @@ def a_write_with_an_effect_meets_the_assertion_of_the_core(core):
 
 # By name: the file, the right text, the wrong one, and the scenario.
 MISTAKES = {
+    "an outage does not end the wait for a batch": (
+        DEADLINES, "self._replies.fail_unknown(client, self.reason_for(client))", "pass",
+        lambda core: deadlines.test_each_request_is_answered_in_time(core, "master", "write", 0)),
+    "an outage does not end the wait for a stream": (
+        DEADLINES, "self._forwarding.end(client, NO_MAJORITY)", "pass",
+        lambda core: deadlines.test_each_request_is_answered_in_time(core, "follower", "write", 0)),
+    "an outage does not end the wait for a master": (
+        "reference/replica/admission", " or self.deadlines.is_cut_short(client, self.deadlines.heard_at)", "",
+        deadlines.test_a_pipeline_waits_once_though_it_is_read_in_parts),
+    "the time behind earlier requests does not count": (
+        DEADLINES, "since = min(since, client.arrived_at)", "pass",
+        lambda core: deadlines.test_the_time_in_a_pipeline_counts(core, "master")),
+    "each failover is an outage": (
+        DEADLINES, "min(self._log.give_up_us(), self._wait_us // 2)", "1",
+        deadlines.test_an_old_request_outlasts_a_usual_failover),
+    "a pause of the process counts as silence": (
+        DEADLINES, "max(0, now - self._look_at - self._period_us)", "0 if self.heard_at else now",
+        deadlines.test_a_replica_that_was_paused_first_looks_for_the_master),
+    "a request waits anew in its batch": (
+        BATCH, "if self.is_stalled and self.clock.now - since > limit", "if False",
+        admission.test_a_read_waits_no_longer_than_a_write),
+    "late notes run before the check of the lease": (
+        "reference/replica/requests", "client.queue.is_withheld and client.sending == machine.SENDING_HELD", "False",
+        effects.test_nothing_is_done_on_the_word_of_a_deposed_master),
+    "an invalidation overtakes a reply that is withheld": (
+        "reference/replica/replies", " or what and client.queue.is_withheld", "",
+        lambda core: effects.test_an_invalidation_follows_the_reply_that_it_outdates(effects.opened(core, "master"))),
+    "TIME travels as an echo": (
+        "reference/replica/echoes", 'client.command == "time"', "False",
+        lambda core: effects.test_time_is_read_when_the_requests_ahead_of_it_have_run(
+            effects.opened(core, "follower"), "INCR n; TIME")),
     "a futile write raises the stamp": (
         APPLY, "    all.applies, changes = False,", "    all.shared.stamp += 1\n    all.applies, changes = False,",
         futile.test_a_futile_write_takes_no_version),

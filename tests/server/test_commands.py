@@ -129,6 +129,7 @@ def test_a_refused_bgsave_has_no_effect(solo: Solo) -> None:
         ("CONFIG GET nothing", "*0"),
         ("CONFIG SET appendonly no", "+OK"),
         ("CONFIG SET appendfsync always", "+OK"),
+        ("CONFIG SET maxmemory-policy noeviction", "+OK"),
         (
             "CONFIG SET databases 3",
             "-ERR CONFIG SET failed (possibly related to argument 'databases') - can't set immutable config",

@@ -12,12 +12,12 @@ from ..spec.operations import (
     ENDS_ENTRY,
     IN_SESSION,
     LEAST,
+    MANY_PARTS_MAX,
     MULTIOP_PLAIN,
     MULTIOPS,
     NO_ITEMS,
     PARTS,
     PARTS_COUNT_BITS,
-    PARTS_MAX,
     SESSION_RESP3,
     SEVERAL_ITEMS,
     TESTS,
@@ -88,7 +88,7 @@ def _multiop_is_sound(op: Operation, checks: Checks) -> bool:
     """Return whether it has as many complete parts as `arg` counts, and the tests come first."""
     [(key, parts)] = op.items
     counts = op_counts(op.arg)
-    if op.flags > MULTIOP_PLAIN or key or op.arg >> 3 * PARTS_COUNT_BITS or sum(counts) > PARTS_MAX:
+    if op.flags > MULTIOP_PLAIN or key or op.arg >> 3 * PARTS_COUNT_BITS or sum(counts) > MANY_PARTS_MAX:
         return False
     at = 0
     for number in range(sum(counts)):

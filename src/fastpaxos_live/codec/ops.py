@@ -4,6 +4,7 @@ from collections.abc import Iterator
 from typing import NamedTuple
 
 from ..spec.formats import ITEM_BYTES, OP_BYTES, ItemHead, OperationHead, packing
+from ..spec.levels import LEVEL_MANY_PARTS
 from ..spec.operations import (
     CONTAINERS,
     FLAG_ABSOLUTE,
@@ -19,6 +20,7 @@ from ..spec.operations import (
     OP_TEST,
     OP_TTL,
     PARTS_COUNT_BITS,
+    PARTS_MAX,
     READS,
     SHOWS_IDLE,
     TEST_EPOCH,
@@ -169,7 +171,8 @@ def op_has(operation: bytes, opcodes: set[int]) -> bool:
 
 def op_level(data: bytes | memoryview, at: int = 0) -> int:
     """Return the level that the operation at `at` needs, with its parts."""
-    return max((LEVELS[op_code(part, 0)] for part in op_parts(data, at)), default=1)
+    levels = [LEVELS[op_code(part, 0)] for part in op_parts(data, at)]
+    return max([LEVEL_MANY_PARTS if len(levels) > PARTS_MAX else 1, *levels])
 
 
 def is_read(opcode: int) -> bool:

@@ -566,6 +566,7 @@ def replica_config(
         feed_bytes=cell.limits.feed_bytes,
         wait_master_us=cell.limits.wait_master_ms * 1000,
         write_timeout_us=cell.limits.write_timeout_ms * 1000,
+        wait_majority_us=cell.limits.wait_majority_ms * 1000,
         step_cost_max=max(SCRIPT_COST_MAX, cell.lease.election_timeout_ms * 1_000_000 // 6),
         busy_us_max=cell.limits.busy_ms * 1000,
         redirect=REDIRECTS[cell.redirect],

@@ -37,6 +37,8 @@ ROLES = ("client", "peer", "admin")  # of the three addresses of a replica
 
 LARGE_ELECTION_TIMEOUT_MS = 2000  # the default with large values: five times the longest step for one
 
+WAIT_MAJORITY_MS = 3800  # so that the answer has left within 4 s: redis-py sends a request again after 5 s
+
 SENTINEL_NAME = "mymaster"  # as in the examples of Redis, and so in those of its clients
 
 NAME = r"\A[A-Za-z0-9._-]{1,64}\Z"
@@ -106,11 +108,13 @@ class Limits(Struct, frozen=True):
         _tuning("batch_bytes")] = BATCH_BYTES
     wait_master_ms: Annotated[int, _within(
         1, 3_600_000, "How long a request waits for a master that this replica can reach directly, before it gets "
-        "`-CLUSTERDOWN`. A replica that has lagged or had no master for this long also disconnects its blocked clients "
-        "and subscribers.")] = 5_000
+        "`-CLUSTERDOWN`. With the defaults, a request gets it "
+        "[within 4 s](../start/guarantees.md#without-a-majority). A replica that has lagged or had no master for this "
+        "long also disconnects its blocked clients and subscribers.")] = 5_000
     write_timeout_ms: Annotated[int, _within(
         1, 3_600_000, "How long a write waits for a majority. After that it gets `-UNKNOWN`, which means that it may "
-        "or may not take effect.")] = 10_000
+        "or may not take effect. With the defaults, a replica that hears no majority answers "
+        "[within 4 s](../start/guarantees.md#without-a-majority).")] = 10_000
     segment_bytes: Annotated[int, Meta(multiple_of=4096), _within(
         1 << 16, 1 << 30, "The size of each log file, which must be a multiple of 4096. A replica keeps the size that "
         "it had at its first start.")] = 64 << 20
@@ -175,6 +179,18 @@ class Limits(Struct, frozen=True):
     def takes_large(self) -> bool:
         """Whether the settings for sizes allow large values."""
         return self.value_bytes_max > USUAL_VALUE_BYTES_MAX or self.request_bytes_max > USUAL_REQUEST_BYTES_MAX
+
+    @property
+    def wait_majority_ms(self) -> int:
+        """How long after its arrival a request is answered by a replica that knows of no majority."""
+        # A replica that has joined has all keys in its file, so only the values show what the operator has chosen.
+        chosen = {"wait_master_ms": self.wait_master_ms, "write_timeout_ms": self.write_timeout_ms}
+        return max([WAIT_MAJORITY_MS, *(ms for key, ms in chosen.items() if ms != getattr(Limits(), key))])
+
+    @property
+    def outage_ms(self) -> int:
+        """From the loss of the master until requests get errors."""
+        return min(self.wait_master_ms, self.wait_majority_ms)
 
     @property
     def busy_ms(self) -> int:

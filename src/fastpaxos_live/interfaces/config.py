@@ -30,6 +30,7 @@ class Config(TypedDict, total=False):
     value_bytes_max: int  # the largest argument of a request
     wait_master_us: int  # how long a request waits for a master before -CLUSTERDOWN
     write_timeout_us: int  # after this time the outcome of a write is unknown
+    wait_majority_us: int  # from its arrival, until a request is answered without a majority (absent or 0: no limit)
     redirect: int  # 0 auto, 1 always MOVED, 2 always forward
     quorum_reads: bool  # each read waits until a majority has answered, whatever the lease says (absent: False)
     sub_leases: bool  # it lends parts of its lease as master, and borrows them to answer reads (absent: False)

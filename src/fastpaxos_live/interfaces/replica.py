@@ -332,8 +332,20 @@ class ReplicaDriver(LogInterface, ReplicaTools, ReplicaCluster, Protocol):
     def deferred(self, conn: int) -> list[bytes]:
         """Return the notes in the transaction of a connection, in order."""
 
-    def answer_deferred(self, conn: int, replies: list[bytes]) -> None:
-        """Replace each note by its reply, and go on with the EXEC."""
+    def answer_deferred(self, conn: int, replies: list[bytes], late: bytes) -> None:
+        """Replace each note by its reply, and go on with the EXEC.
+
+        Unless `late` is empty, the EXEC becomes a call once more if it is executed, and `answer` gives its reply.
+        """
+
+    def withheld(self, conn: int) -> bytes:
+        """Return `late` and then the reply of the transaction, during that second call. Otherwise return nothing."""
+
+    def count_error(self, reply: bytes) -> None:
+        """Count an error that the driver puts among the replies of a transaction."""
+
+    def is_watching(self, conn: int) -> bool:
+        """Return whether a connection watches keys, here or at another replica."""
 
     def set_client(self, conn: int, resp: int, redirect: bool, readonly: bool = False) -> None:
         """Set the RESP version (2 or 3) of a connection, and which of its requests are redirected.

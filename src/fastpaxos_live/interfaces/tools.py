@@ -64,9 +64,6 @@ class ReplicaTools(Protocol):
     def tap_all(self, on: bool) -> None:
         """Show all requests, also those that other replicas forward."""
 
-    def tap_client(self, conn: int, on: bool) -> None:
-        """Show the requests of this connection."""
-
     def drain_tap(self) -> list[Tapped]:
         """Return the requests shown since the last call, in order. None is dropped: each counts as work of its turn."""
 

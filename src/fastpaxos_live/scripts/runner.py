@@ -211,7 +211,7 @@ class Runner:
             return self._multiop(operation)
         if opcode in spec.ON_HISTORY:
             raise Undone(ERR_BESIDE)
-        if workspace.may_be_long:  # else it would refuse what earlier releases took. The number of parts bounds this
+        if workspace.may_be_long:  # else it would refuse what earlier releases took, which is up to PARTS_MAX parts
             workspace.charge(spec.COST_CALL)
         is_watch = opcode == spec.OP_TEST and operation[17] & spec.TEST_UNCHANGED
         reply = (workspace.on_store if is_watch else workspace.execute)(operation, workspace.resp)
@@ -222,6 +222,8 @@ class Runner:
     def _multiop(self, operation: bytes) -> bytes:
         _, flags, arg, _ = op_decode(operation, 0)
         parts, (tests, count, _) = list(op_parts(operation)), op_counts(arg)
+        if len(parts) > spec.PARTS_MAX and not self._workspace.may_be_long:  # `part` does not count these
+            self._workspace.charge(spec.COST_CALL * (len(parts) - spec.PARTS_MAX))
         results = [self.part(test) for test in parts[:tests]]
         passed = all(result == integer(1) for result in results)
         if flags & spec.MULTIOP_PLAIN and not passed:

@@ -190,7 +190,7 @@ async def serve(
     runtime = AsyncioRuntime(str(me.data))
     host_limits = HostLimits(
         limits.snapshot_log_bytes, limits.snapshot_s, Retention(limits.retention_s * 1000, limits.retention_log_bytes),
-        undo_s=limits.undo_s, undo_bytes=limits.undo_bytes, wait_master_s=limits.wait_master_ms / 1000,
+        undo_s=limits.undo_s, undo_bytes=limits.undo_bytes, wait_master_s=limits.outage_ms / 1000,
         move_value_bytes=limits.value_bytes_max if limits.value_bytes_max > VALUE_BYTES_DEFAULT else 0,
         step_down_s=(2 * max(lease.election_timeout_ms, lease.replica_ms) - lease.replica_ms) / 1000)
     host = Host(

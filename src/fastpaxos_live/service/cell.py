@@ -63,7 +63,7 @@ class Cell:
             return
         if request.in_transaction:
             raise NotQueued(self._level_error(level))
-        await request.until(self._knows_level, self.config.limits.wait_master_ms / 1000, level)
+        await request.until(self._knows_level, self.config.limits.outage_ms / 1000, level)
         if self.level < level:
             raise CommandError(self._level_error(level))
 

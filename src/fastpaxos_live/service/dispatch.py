@@ -22,10 +22,10 @@ from .commands.introspection import help_lines
 from .commands.pubsub import checked_at_once, subscriber_error
 from .counters import Counters
 from .lookup import HINTED, HintLog, NoCommand, TooLong, find, hint_of
-from .reply import LATER, CommandError, NotQueued, encode, encode_error
+from .reply import LATER, CommandError, Encoded, NotQueued, encode, encode_error
 from .request import Request, Scheduler
 from .tools.tools import Tools
-from .transactions import can_wait_for_exec, execute_notes, note_for
+from .transactions import bears_on_data, can_wait_for_exec, note_for, run_early_notes, run_late_notes, when_to_run
 from .users.access import Access
 
 Handler = Callable[[Request], object]
@@ -34,6 +34,7 @@ Handler = Callable[[Request], object]
 Reply = tuple[bytes, bool, bool]
 """What `Replica.answer` takes: the bytes, whether the connection ends, and whether an open transaction fails."""
 
+NOT_WITH_WATCH = "ERR Command not allowed inside a transaction with watched keys: send it before MULTI"
 _ON_CONNECTIONS = ("readonly", "readwrite")  # a script has no connection
 _ATTRIBUTES = str.maketrans("|-.", "___")
 
@@ -100,15 +101,10 @@ class Dispatcher:
             return None
         client = self._clients.by_conn[conn]
         try:
+            if len(args) == 1 and (withheld := self._replica.withheld(conn)):  # it is executed, whatever the rights are
+                return self._begin(self.request(client, "exec", args), self._end_transaction(client, withheld))
             command, request = self._admit(client, args)
-            if request.in_transaction:
-                if command.name == "exec":
-                    return self._begin(request, self._execute_transaction(client))
-                is_own_end = kills_itself(self._clients, self._access.gate, request, self._runtime.now())
-                if can_wait_for_exec(command, args) and not is_own_end:
-                    self._tools.show(client, command.name, args)
-                    return note_for(args), False, False
-            return self._execute(command, request)
+            return self._queue(command, request) if request.in_transaction else self._execute(command, request)
         except NoCommand as error:
             return self._rejected(error), False, True
         except Exception:
@@ -192,11 +188,28 @@ class Dispatcher:
         return encode(value, request.client.resp)
 
     # --- transactions
-    async def _execute_transaction(self, client: Client) -> object:
-        run = partial(self._execute_note, client)
-        await execute_notes(self._replica, client, run, self._cell.config.limits.value_bytes_max)
+    def _queue(self, command: Command, request: Request) -> Reply | None:
+        client, args = request.client, request.args
+        if command.name == "exec":
+            return self._begin(request, self._begin_transaction(client))
+        is_watching = self._replica.is_watching(client.conn)
+        if is_watching and bears_on_data(command, args):
+            raise NoCommand(NOT_WITH_WATCH, command.name)
+        is_own_end = kills_itself(self._clients, self._access.gate, request, self._runtime.now())
+        if is_own_end or not can_wait_for_exec(command, args):
+            return self._execute(command, request)
+        self._tools.show(client, command.name, args)
+        is_first = not self._replica.client_seen(client.conn).queued
+        return note_for(args, when_to_run(command, args, is_watching, is_first)), False, False
+
+    async def _begin_transaction(self, client: Client) -> object:
+        run, most = partial(self._execute_note, client), self._cell.config.limits.value_bytes_max
+        await run_early_notes(self._replica, client, run, self._runtime.random_id(), most)
         self._touch()
         return LATER
+
+    async def _end_transaction(self, client: Client, withheld: bytes) -> object:
+        return Encoded(await run_late_notes(self._replica, withheld, partial(self._execute_note, client)))
 
     async def _execute_note(self, client: Client, args: Args) -> bytes:
         # The monitors have seen the request when it was queued.
@@ -204,6 +217,7 @@ class Dispatcher:
             command, request = self._admit(client, args)
         except NoCommand as error:
             return self._rejected(error)
+        request.in_transaction = True  # also for a late note, when the core has left it
         self._tools.begin(client, command.name, args)
         value = self._call(command, request)
         if isinstance(value, CoroutineType):

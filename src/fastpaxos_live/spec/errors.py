@@ -196,11 +196,12 @@ ERR_MEMORY = refusal("memory", b"-OOM command not allowed when used memory > 'ma
 ERR_COST = refusal(
     "work", b"-ERR nothing was done: this would hold up the cell for too long, divide it into smaller requests\r\n"
 )
+# For a transaction, this takes the place of an error's last two bytes: redis-py makes one of each pipeline by default.
+ADVICE_PIPELINE = b", or do without MULTI (in redis-py: pipeline(transaction=False))\r\n"
 ERR_LONG_TRANSACTION = refusal(
-    "transaction_size",
-    b"-ERR a transaction has at most %d commands and watched keys, of %d bytes in all, or a higher value_bytes_max; "
-    b"divide it, or use a pipeline without MULTI\r\n"
-) % (PARTS_MAX, PARTS_BYTES_MAX)
+    "transaction_size", b"-ERR a transaction has at most %d bytes, or a higher value_bytes_max; divide it"
+) % PARTS_BYTES_MAX + ADVICE_PIPELINE
+ERR_TRANSACTION_KEYS = ERR_MANY_KEYS[:-2] + ADVICE_PIPELINE
 ERR_EXEC_MEMORY = b"-EXECABORT Transaction discarded because of: " + ERR_MEMORY[1:]
 # The parsers of both cores complete these.
 refusal("arguments", b"-ERR Protocol error: too big ")

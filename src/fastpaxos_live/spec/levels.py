@@ -87,3 +87,5 @@ LEVEL_CRASHES = 8
 """`meta.json` records a crash of the machine and the absent peers, and votes then name the replicas to wait for"""
 LEVEL_UNDECLARED = 8
 """the master tells a tracked connection's replica which keys its scripts have read without declaring them"""
+LEVEL_MANY_PARTS = 8
+"""a MultiOp may have more than PARTS_MAX parts, so that only its bytes and keys limit a transaction"""

@@ -289,7 +289,8 @@ LOOKUP_VISITS = 2  # a look-up of a member counts as so many visits, as does the
 SCORE_VISITS = 5  # a member that is returned with its score or position counts as so many visits
 VISITS_UNSURE = 1 << 30  # a function `visits` adds this if one more member can make the operation visit all of them
 BITOP_BYTES_MAX = 64 << 20  # of values in one BITOP, for the same reason. All replicas must agree on it
-PARTS_MAX = 1 << 16  # of a MULTIOP: as many look-ups as one batch may do
+PARTS_MAX = 1 << 16  # of an FPL.MULTIOP: as many look-ups as one batch may do. More need LEVEL_MANY_PARTS
+MANY_PARTS_MAX = (1 << PARTS_COUNT_BITS) - 1  # of a transaction. Only tiny parts reach this before PARTS_BYTES_MAX
 WATCHED_KEYS = PARTS_MAX  # missing keys whose creation the master notes exactly, at least: 4 MiB for twice as many
 PARTS_BYTES_MAX = 32 << 20  # of a MULTIOP: with a full batch before it, it must fit into a frame
 # A MULTIOP does nothing if its parts would return and copy more bytes of values: nothing else runs meanwhile.

@@ -31,7 +31,7 @@ LIMITS = (
         "ask for it in pages; for a plain read, raise [limits] value_bytes_max above 32 MiB"),
     Limit(
         "transaction_size", "a transaction or a script with too many commands or bytes",
-        "divide it; for its bytes, raise [limits] value_bytes_max above 32 MiB"),
+        "divide it, or use redis-py's transaction=False; for its bytes, raise [limits] value_bytes_max above 32 MiB"),
     Limit(
         "work", "a command that handles too many members or bytes",
         "use a range, a count or a SCAN form; for a plain read, raise [lease] election_timeout_ms"),

@@ -45,7 +45,7 @@ class Receiving:
     ignore(End)
 
 # failed: nothing of the transaction may be executed
-# awaited, executed: it ends in another database than it began in, which the next request uses if it was executed
+# awaited, executed: its outcome decides whether its late notes run, or which database the next request uses
 @machine("outside", "queueing", "failed", "awaited", "executed")
 class Transaction:
     def quiet(t): return not owed() and not away()

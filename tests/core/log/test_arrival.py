@@ -54,7 +54,6 @@ from fastpaxos_live.spec.operations import (
     OP_TEST,
     OP_TTL,
     PARTS_COUNT_BITS,
-    PARTS_MAX,
     TEST_FLAGS,
 )
 
@@ -153,7 +152,6 @@ BAD = {
     "a part less than counted": parts(2 * THEN, SET),
     "a part more than counted": parts(THEN, SET, SET),
     "half a part": parts(2 * THEN, SET, SET[:-1]),
-    "more parts than allowed": parts((PARTS_MAX + 1) * THEN, SET * (PARTS_MAX + 1)),
     "a count that is too high": parts(1 << 3 * PARTS_COUNT_BITS | THEN, SET),
     "parts with a key": parts(THEN, SET, key=b"a"),
     "parts with unknown flags": parts(THEN, SET, flags=2),

@@ -738,8 +738,6 @@ def test_a_read_that_moves_to_the_open_batch_counts_there(core: str) -> None:
 
 def test_a_read_waits_no_longer_than_a_write(core: str) -> None:
     cell = with_expired(core, write_timeout_us=1_000_000)
-    # No check of timeouts falls among the arrivals. One that enters a batch just in time waits for its timeout, too.
-    cell.run(30_000)
     me = cell.master()
     cell.deaf.add(me)
     replica = cell.replicas[me]

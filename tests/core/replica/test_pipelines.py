@@ -118,11 +118,11 @@ def test_a_lost_echo_is_no_unknown_outcome(core):
     assert cell.replies[cell.me] == b":1\r\n+PONG\r\n" and not cell.is_closed()
 
 
-def test_time_shares_the_entry_and_never_goes_back(cell, me):
+def test_time_never_goes_back_and_shares_the_entry_at_the_master(cell, me):
     cell.replicas[me].answer_locally(count(0, 1000).__next__, True)
     replies, entries = together(cell, me, ["SET a 1", "TIME"] * 20)
     times = [int(line) for line in replies.split()[5::6]]
-    assert entries == 1 and len(times) == 20 and times == sorted(set(times))
+    assert entries == (1 if me == cell.master() else 20) and len(times) == 20 and times == sorted(set(times))
 
 
 def test_time_at_the_master_comes_after_the_write_before_it(cell):

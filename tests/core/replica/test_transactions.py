@@ -11,7 +11,7 @@ from tests.kit.hand import CLIENT, Cell, config
 
 from fastpaxos_live.codec.chunks import state_encode
 from fastpaxos_live.codec.ops import op_encode, op_multiop
-from fastpaxos_live.spec.formats import CREATED_BYTES, SECTION_STATE, STREAM_DATA, STREAM_RESET
+from fastpaxos_live.spec.formats import CREATED_BYTES, ITEM_BYTES, OP_BYTES, SECTION_STATE, STREAM_DATA, STREAM_RESET
 from fastpaxos_live.spec.limits import REQUEST_KEYS_MAX
 from fastpaxos_live.spec.operations import OP_SET, PARTS_BYTES_MAX, PARTS_MAX
 from fastpaxos_live.testing import request
@@ -330,24 +330,46 @@ def test_long_transactions(cell: Cell, me: int) -> None:
     multi, execute = request(b"MULTI"), request(b"EXEC")
     assert pipeline(cell, me, multi, *sets, execute, replies=10).endswith(b"*4\r\n" + b"+OK\r\n" * 4)
     reply = pipeline(cell, me, multi, *sets, sets[0], request(b"DEL", b"0"), execute, replies=8)
-    long = b"-ERR a transaction has at most %d commands and watched keys, of %d bytes in all, or a higher "
-    long += b"value_bytes_max; divide it, or use a pipeline without MULTI\r\n"
-    assert long % (PARTS_MAX, PARTS_BYTES_MAX) + b"+QUEUED\r\n-EXECABORT " in reply
+    long = b"-ERR a transaction has at most %d bytes, or a higher value_bytes_max; divide it, or do without MULTI "
+    long += b"(in redis-py: pipeline(transaction=False))\r\n"
+    assert long % PARTS_BYTES_MAX + b"+QUEUED\r\n-EXECABORT " in reply
     assert len(cell.get(cell.master(), b"0") or b"") == len(value)
     agree(cell)
 
 
-@pytest.mark.parametrize("more", [0, 1])
-def test_many_commands(more: int, where: str) -> None:
-    """The watched keys count, also if another replica watches them."""
-    cell = Cell("cython", redirect=FORWARD).start()
+@pytest.mark.parametrize(("level", "more"), [(7, 0), (7, 1), (8, 1)])
+def test_many_commands(level: int, more: int, where: str) -> None:
+    """A cell that may have replicas of 0.7.0 counts them, and the watched keys, also those at another replica."""
+    cell = Cell("cython", redirect=FORWARD, level_max=level, level_stored=level).ready()
     me = cell.place(where)
-    asked = request(b"WATCH", b"k") + request(b"MULTI") + request(b"PING") * (PARTS_MAX - 1 + more) + request(b"EXEC")
+    count = PARTS_MAX - 1 + more
+    asked = request(b"WATCH", b"k") + request(b"MULTI") + request(b"INCR", b"n") * count + request(b"EXEC")
     cell.replicas[me].feed_client(CLIENT, asked)
-    last = b"-ERR a transaction has at most" if more else b"*%d\r\n" % (PARTS_MAX - 1)
-    cell.until(lambda: last in cell.replies[me])
+    is_refused = more and level == 7
+    cell.until(lambda: cell.replies[me].endswith((b":%d\r\n" % count, b"`\r\n", b"errors.\r\n", b"MULTI\r\n")))
+    assert (b"needs a higher level" if is_refused else b"*%d\r\n" % count) in cell.replies[me]
     cell.settle()
+    assert {cell.get(id, b"n") for id in cell.ids} == {None if is_refused else b"%d" % count}
     assert talk(cell, me, "MULTI", "PING", "EXEC")[-1] == "[PONG]"
+
+
+@pytest.mark.long
+def test_only_its_bytes_limit_the_commands_of_a_transaction(where: str) -> None:
+    cell = Cell("cython", redirect=FORWARD, level_stored=8, busy_us_max=2_000_000).ready()
+    me = cell.place(where)
+    count = PARTS_BYTES_MAX // (OP_BYTES + ITEM_BYTES + len(b"+PONG\r\n"))
+    cell.replicas[me].feed_client(CLIENT, request(b"MULTI") + request(b"PING") * count + request(b"EXEC"))
+    cell.until(lambda: cell.replies[me][-9:] not in (b"", b"+QUEUED\r\n"))
+    assert b"*%d\r\n+PONG" % count in cell.replies[me]
+
+
+def test_a_transaction_with_too_long_a_reply_names_the_cure_for_redis_py(where: str) -> None:
+    cell = Cell("cython", redirect=FORWARD).ready()
+    me = cell.place(where)
+    talk(cell, me, f"SETRANGE k {7 * MIB} x")
+    cell.feed_client(me, b"MULTI", *[b"GET k"] * 10, b"EXEC")
+    cell.until(lambda: b"-ERR" in cell.replies[me])
+    assert b"transaction=False" in cell.replies[me]
 
 
 MANY = "-ERR too many keys: a request or a transaction has at most 524288; divide it"
@@ -358,7 +380,8 @@ KEYS = {  # requests, where `*number` is that many keys, and their replies
     "pairs": (f"MSET *{2 * REQUEST_KEYS_MAX} k x; GET k", f"{MANY}; $1"),
     "a transaction": (
         f"MULTI; DEL k; EXISTS k *{HALF}; MGET k *{HALF}; SET k x; EXEC; EXISTS k",
-        f"+OK; +QUEUED; +QUEUED; {MANY}; +QUEUED; -EXECABORT Transaction discarded because of previous errors.; :1"),
+        f"+OK; +QUEUED; +QUEUED; {MANY}, *False)); +QUEUED; "
+        "-EXECABORT Transaction discarded because of previous errors.; :1"),
     "a part": (f"MULTI; DEL k *{REQUEST_KEYS_MAX}; EXEC; EXISTS k", f"+OK; {MANY}; -EXECABORT *; :1"),
     "as many as allowed": (f"MULTI; DEL k; EXISTS k *{REQUEST_KEYS_MAX - 2}; EXEC", "+OK; +QUEUED; +QUEUED; *2"),
     "with watched ones": (f"WATCH a; MULTI; DEL k *{REQUEST_KEYS_MAX - 1}; EXEC; EXISTS k", f"+OK; +OK; *{MANY}*; :1"),

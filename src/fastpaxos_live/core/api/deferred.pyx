@@ -20,7 +20,7 @@ cdef list deferred_notes(const Client *c):
     return notes
 
 
-cdef int deferred_answer(ReplicaState *replica, Client *c, list replies) except -1:
+cdef int deferred_answer(ReplicaState *replica, Client *c, list replies, bytes late) except -1:
     cdef Buf old = c.queue.op
     cdef size_t at = OP_BYTES + ITEM_BYTES
     cdef bytes reply
@@ -39,5 +39,6 @@ cdef int deferred_answer(ReplicaState *replica, Client *c, list replies) except 
             db_op_add(&c.queue.op, OP_LITERAL, 0, 0, b"", 0, reply, <uint32_t>len(reply))
         at += db_op_size(old.data + at)
     buf_free(&old)
+    buf_add(&c.queue.late, <const char *>late, len(late))
     replica_resume_exec(replica, c)
     return 0

@@ -69,6 +69,8 @@ cdef void replica_client_fed(ReplicaState *replica, uint32_t conn, size_t size) 
 cdef inline void replica_fed(ReplicaState *replica, Client *c, size_t size) noexcept nogil:
     expect(c.input.end <= c.input.capacity, b"received bytes must fit the input buffer")
     c.active_at = replica.now
+    if c.connection == CONNECTION_OPEN:   # else earlier requests have not begun
+        c.arrived_at = replica.now
     c.unindexed += size
     c.pipeline_bytes += size
     replica.counts.bytes_in += size
@@ -101,7 +103,6 @@ cdef void replica_client_close(ReplicaState *replica, uint32_t conn) noexcept no
     cdef Client *c = replica.clients.items[conn]
     expect(c != NULL and replica.clients_count > 0, b"only an open connection can be closed")
     forward_hang_up(replica, c)
-    tap_mark(&replica.tap, c, False)
     replica_forget(replica, c)
     clients_set(&replica.clients, conn, NULL)
     replica.clients_count -= 1

@@ -93,7 +93,7 @@ cdef bint db_parts_are_sound(int64_t arg, const char *at, size_t left) noexcept 
     cdef uint32_t tests = db_op_counted(arg, 0), i
     cdef uint32_t count = tests + db_op_counted(arg, 1) + db_op_counted(arg, 2)
     cdef size_t size
-    if arg >> (3 * PARTS_COUNT_BITS) or count > PARTS_MAX:
+    if arg >> (3 * PARTS_COUNT_BITS) or count > MANY_PARTS_MAX:
         return False
     for i in range(count):
         if i < tests:

@@ -110,11 +110,12 @@ cdef inline bint db_op_has(const char *op, const uint8_t *opcodes) noexcept nogi
 cdef uint32_t db_op_level(const char *op) noexcept nogil:
     # Return the level that an operation needs, with its parts.
     cdef Parts parts
-    cdef uint64_t level = 1
+    cdef uint64_t level = 1, count = 0
     db_parts(op, &parts)
     while parts.next != parts.end:
         level = u64_max(level, db_level_of[db_op_code(db_next_part(&parts))])
-    return <uint32_t>level
+        count += 1
+    return <uint32_t>(u64_max(level, LEVEL_MANY_PARTS) if count > PARTS_MAX else level)
 
 
 cdef inline uint32_t db_op_counted(int64_t arg, int list) noexcept nogil:

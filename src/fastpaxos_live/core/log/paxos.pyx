@@ -257,6 +257,18 @@ cdef inline uint32_t log_leader(Log *log) noexcept nogil:
     return log.machines.acceptor.master if log.machines.reign.state == REIGN_IDLE else log.me
 
 
+cdef uint64_t log_majority_at(Log *log) noexcept nogil:
+    # Return until when a majority is known to have been in touch, by its own answers or its master's word; or 0.
+    if log.machines.reign.state != REIGN_IDLE:
+        return reign_last(&log.machines, log.now)
+    return log.now if log_master(log) else 0
+
+
+cdef inline uint64_t log_give_up_us(const Log *log) noexcept nogil:
+    # Return after how long a silence of the majority a master resigns.
+    return log.machines.give_up
+
+
 cdef uint32_t log_master(Log *log) noexcept nogil:
     cdef Acceptor *a = &log.machines.acceptor
     if log_serving(log):

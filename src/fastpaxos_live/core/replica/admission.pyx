@@ -5,8 +5,8 @@
 #  2. admit_queued, after MULTI: the memory is full. transaction.pyx has the rules of MULTI itself.
 #  3. admit_level, if it is above the level that the cell is known to have: refuse it, wait, or let the master decide.
 #     Then replica_route, at a replica that is not the master: redirect it, forward it, or wait for a master.
-#  4. admit_write, at the master: judge_write has each reason, and defer_write what follows from it. A write waits for
-#     at most write_timeout. All others go into the open batch, by batch_append, unless futile.pyx answers them.
+#  4. admit_write, at the master: judge_write has each reason, and defer_write what follows from it. A write waits until
+#     its deadline (deadlines.pyx). All others go into the open batch, by batch_append, unless futile.pyx answers them.
 #  5. admit_read, admit_deferred_read: the replies of the batch are full.
 #
 # The bounds of a request refuse nothing, since they are often far too high. If they exceed a limit on time, bytes or
@@ -92,7 +92,7 @@ cdef bint admit_large(ReplicaState *replica, Client *c) noexcept nogil:
     cdef uint32_t i
     if c.peer or c.parser.skipping or resp_missing(&c.parser, buf_size(&c.input)):
         return True
-    if c.request.waiting_since and replica.now - since > replica.settings.write_timeout_us:
+    if c.request.waiting_since and deadline_has_passed(replica, c, since):
         return True
     for i in range(replica.clients.capacity):
         other = replica.clients.items[i]
@@ -154,7 +154,8 @@ cdef bint replica_route(ReplicaState *replica, Client *c) noexcept nogil:
 
 
 cdef bint replica_wait_for_master(ReplicaState *replica, Client *c) noexcept nogil:
-    if replica.masterless and replica.now - replica.masterless > replica.settings.wait_master_us:
+    cdef bint is_late = replica.masterless != 0 and replica.now - replica.masterless > replica.settings.wait_master_us
+    if is_late or deadline_is_cut_short(replica, c, replica.deadlines.heard_at):
         return replica_refuse(replica, c, <const char *>replica.outage if replica.outage[0] else ERR_NO_MASTER)
     return request_park(replica, c, WAITS_TURN)
 
@@ -560,7 +561,7 @@ cdef bint replica_refuse(ReplicaState *replica, Client *c, const char *error) no
 
 
 cdef bint replica_wait(ReplicaState *replica, Client *c) noexcept nogil:
-    # Retry the request in the next turn, or refuse it after write_timeout, whatever the disk or a majority does.
+    # Retry the request in the next turn, or refuse it at its deadline, whatever the disk or a majority does.
     if replica_is_overdue(replica, c):
         return replica_refuse_overdue(replica, c)
     return request_park(replica, c, WAITS_TURN)
@@ -591,8 +592,8 @@ cdef bint replica_refuse_overdue(ReplicaState *replica, Client *c) noexcept nogi
 cdef const char *replica_overdue_error(ReplicaState *replica, const Client *c) noexcept nogil:
     if c.request.needs & NEEDS_LONG_STEP:
         return REPLY_ERR_NO_LONG_STEP
-    if replica.is_stalled or not log_serving(&replica.log):   # moves and eviction need the log, too
-        return ERR_NOT_DONE[TIMED_OUT]
+    if replica.is_stalled or replica.deadlines.outage_at or not log_serving(&replica.log):
+        return ERR_NOT_DONE[deadline_reason_for(replica, c)]   # moves and eviction need the log, too
     if replica.clustering.is_alert:
         return REPLY_ERR_STILL_MOVING
     if replica_is_over_memory(replica) and not replica_is_memory_full(replica):
@@ -604,7 +605,7 @@ cdef bint replica_is_overdue(ReplicaState *replica, Client *c) noexcept nogil:
     # Note that a request waits, and return whether it has done so for too long. After such a timeout the client's next
     # requests fail at once, until any request is admitted again.
     debug_expect(replica.now >= c.request.waiting_since, b"a wait can't begin in the future")
-    if c.request.waiting_since and replica.now - c.request.waiting_since > replica.settings.write_timeout_us:
+    if c.request.waiting_since and deadline_has_passed(replica, c, c.request.waiting_since):
         c.timed_out_at = replica.now
     if c.timed_out_at and replica.admitted_at <= c.timed_out_at:
         return True

@@ -38,6 +38,7 @@ cdef void batch_free(Batch *b) noexcept nogil:
         client_unref(batch_hooks(b)[i].client)
     buf_free(&b.body)
     buf_free(&b.hooks)
+    buf_free(&b.waits)
     buf_free(&b.extra)
     buf_free(&b.marks)
     db_growth_free(&b.growth)
@@ -60,9 +61,17 @@ cdef inline void batch_hook(
     if size:
         buf_add(&b.extra, data, size)
     buf_add(&b.hooks, &hook, sizeof(Hook))
+    if db_unlikely(c.request.waiting_since != 0):
+        batch_note_wait(b, c)
     c.refs += 1
     c.pending += 1
     c.batch = b
+
+
+cdef void batch_note_wait(Batch *b, Client *c) noexcept nogil:
+    cdef Waited waited
+    waited.client, waited.since = c, c.request.waiting_since
+    buf_add(&b.waits, &waited, sizeof(Waited))
 
 
 cdef inline void batch_answered(Batch *b, Answers *answers, uint64_t now, size_t size) noexcept nogil:
@@ -379,9 +388,9 @@ cdef void replica_apply_with_hooks(ReplicaState *replica, const char *value, siz
             else:
                 db_run_next(&replica.dbs, &ahead, value + at, replica.time_ms, c.resp, output)
             at += db_op_size(value + at)
-            if output != NULL:
-                client_note_exec_reply(c, output.data + output.start + before, buf_size(output) - before)
             count_reply(&replica.counts, output, before, hook.command)
+            if output != NULL:
+                client_note_exec_reply(c, buf_size(output) - before, 1)
             if buf_size(&replica.dbs.shared.failures):
                 count_failures(&replica.counts, &replica.dbs.shared.failures, b.extra.data + hook.offset, hook.size)
             if db_unlikely(c.waiter != NULL):
@@ -482,11 +491,18 @@ cdef void replica_read_despite_full_disk(
         replica_answer_read(replica, c, hook.command, op, hook.size, replica_shown_ms(replica), True)
 
 
+cdef inline bint batch_is_overdue(const ReplicaState *replica, const Batch *b, size_t index) noexcept nogil:
+    # The wait before the batch counts, too. But while the log advances, an outcome is nearer than an error.
+    cdef uint64_t since = (<const Waited *>b.waits.data)[index].since
+    return replica.is_stalled and replica.now - since > replica.settings.write_timeout_us
+
+
 cdef void replica_time_out(ReplicaState *replica) noexcept nogil:
     # No client waits much longer than write_timeout. A batch in flight can still be chosen; the open one is dropped.
     cdef uint64_t limit = replica.settings.write_timeout_us, instance
     cdef Batch *b
     cdef size_t i
+    cdef bint is_overdue
     if replica.now < replica.timeouts_at:
         return
     replica.timeouts_at = replica.now + limit // 10
@@ -494,7 +510,12 @@ cdef void replica_time_out(ReplicaState *replica) noexcept nogil:
     replica.awaited = log_proposed(&replica.log)
     for instance in range(log_applied(&replica.log) + 1, log_applied(&replica.log) + 1 + SLOTS):
         b = replica.in_flight[instance % SLOTS]
-        if b == NULL or replica.now - b.sealed_us <= limit:
+        if b == NULL:
+            continue
+        if replica.now - b.sealed_us <= limit:
+            for i in range(buf_size(&b.waits) // sizeof(Waited)):
+                if batch_is_overdue(replica, b, i):
+                    client_fail_unknown(replica, (<Waited *>b.waits.data)[i].client, TIMED_OUT)
             continue
         debug_expect(b.instance == instance, b"a batch in flight must be in the slot of its instance")
         replica.in_flight[instance % SLOTS] = NULL
@@ -506,7 +527,10 @@ cdef void replica_time_out(ReplicaState *replica) noexcept nogil:
             client_fail_unknown(replica, batch_hooks(b)[i].client, TIMED_OUT)
         batch_free(b)
         replica_account_flights(replica)
-    if buf_size(&replica.open.hooks) and replica.now - replica.open.opened_us > limit:
+    is_overdue = buf_size(&replica.open.hooks) > 0 and replica.now - replica.open.opened_us > limit
+    for i in range(buf_size(&replica.open.waits) // sizeof(Waited)):
+        is_overdue |= batch_is_overdue(replica, replica.open, i)
+    if is_overdue:
         replica_fail_open(replica, TIMED_OUT)
     scripts_release(replica)
     replica_end_dismissed(replica)

@@ -18,7 +18,7 @@ cdef enum Needs:        # bits of Request.needs: the stages that a read or write
     NEEDS_SCRIPT = 1    # it has a script
     NEEDS_LEVEL = 2     # it is above the level that the cell was last known to have
     NEEDS_TRIES = 4     # it may block
-    NEEDS_OUTCOME = 8   # it is a transaction that ends in another database, so the next request depends on its outcome
+    NEEDS_OUTCOME = 8   # it is a transaction whose outcome decides on late notes, or on the next request's database
     NEEDS_COPIES = 16   # its bounds are too high for the log to take it as it is, so it runs as a script does
     NEEDS_LONG_STEP = 32  # it has exceeded the budget of an ordinary step there
 
@@ -35,6 +35,7 @@ cdef struct Batch:        # the operations of one log entry, and the clients tha
     uint32_t requests     # that write or have run a script
     Buf hooks             # of Hook
     Buf extra             # read operations and literal replies of the hooks
+    Buf waits             # of Waited
     uint64_t opened_us    # when the first hook came
     uint64_t reply_bytes  # upper bound of the replies that contain values
     Growth growth         # how its operations may enlarge the store
@@ -87,6 +88,8 @@ cdef struct Queue:         # what a client has prepared for EXEC: see transactio
     uint64_t keys          # in them
     bint writes            # it has a write
     bint has_notes         # some of its replies are only notes of the driver
+    Buf late               # what the driver needs for the notes that run afterwards; then the reply, if it was executed
+    bint is_withheld       # `late` has some of that reply, which the driver has not replaced yet
     uint32_t home          # the database in which the transaction began
     uint32_t next          # the database in which it ended, if that was another one
 
@@ -160,6 +163,7 @@ cdef struct Client:         # a connection to this replica, or one that a peer f
     bint redirect           # it asked for MOVED
     bint readonly           # it wants no MOVED for reads
     uint64_t active_at      # when bytes were last received or sent
+    uint64_t arrived_at     # when the first request came that has not begun, or the last one
     uint64_t accounted      # its share of ReplicaState.clients_bytes
     uint32_t driver_bytes   # replies that count as sent, but that the kernel has refused; part of that share
     uint8_t is_crowded_out  # the driver must drop these
@@ -179,7 +183,7 @@ cdef struct Client:         # a connection to this replica, or one that a peer f
     RespParser parser       # of `input`
     Request request         # the first one in it
     uint64_t timed_out_at   # when a request had waited too long; 0 if one was admitted since
-    bint is_tapped          # the driver is shown all requests of the connection
+    uint64_t cut_short_at   # when an outage last ended a wait of one of its requests
     # Its blocking request (blocking.pyx).
     Waiter *waiter          # from its first try until it ends; only at the replica that has the connection
     uint64_t waiter_bytes   # that this takes
@@ -227,6 +231,10 @@ cdef struct Hook:   # a deferred reply: it is written, in order, when its batch 
     Client *client    # that gets the reply
     size_t offset     # in the batch's extra bytes
     size_t size       # of its bytes: a reply, or the client's request without its write
+
+cdef struct Waited:   # a request that had waited before it got its hook
+    Client *client    # whose hook holds the reference
+    uint64_t since
 
 cdef struct Clients:   # by id
     Client **items     # NULL: none
@@ -361,7 +369,7 @@ cdef inline void client_limit_sizes(const Settings *s, Client *c) noexcept nogil
 cdef inline uint64_t client_bytes(const Client *c) noexcept nogil:
     # Return the bytes buffered for the client. Both cores compute the same number.
     cdef uint64_t bytes = buf_size(&c.input) + buf_size(&c.output) + buf_size(&c.stream.outbox)
-    bytes += buf_size(&c.queue.op) + buf_size(&c.queue.commands) + buf_size(&c.queue.watched)
+    bytes += buf_size(&c.queue.op) + buf_size(&c.queue.commands) + buf_size(&c.queue.watched) + buf_size(&c.queue.late)
     bytes += buf_size(&c.queue.recalled) + buf_size(&c.pushes) + buf_size(&c.stream.kept) + buf_size(&c.stream.own)
     if c.parser.left or c.request.kind != RESP_NOTHING or c.connection == CONNECTION_CALLING:
         bytes += <uint64_t>ARGUMENT_BYTES * c.parser.argc
@@ -392,6 +400,11 @@ cdef inline void queue_drop(Queue *q) noexcept nogil:
     buf_trim(&q.commands, IDLE_BYTES)
 
 
+cdef inline void queue_drop_late(Queue *q) noexcept nogil:
+    buf_leave(&q.late)
+    q.is_withheld = False
+
+
 cdef inline void queue_drop_recalled(Queue *q) noexcept nogil:
     buf_leave(&q.recalled)
     q.recalled_count = 0
@@ -415,6 +428,7 @@ cdef void client_drop_requests(Client *c) noexcept nogil:
     unanswered_release_all(&c.stream)
     queue_empty(&c.queue)
     queue_drop_recalled(&c.queue)
+    queue_drop_late(&c.queue)
     c.request.consume = c.stream.unsent = 0
     c.request.kind = RESP_NOTHING
 

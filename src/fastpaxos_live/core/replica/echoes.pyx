@@ -15,6 +15,8 @@ cdef bint echo_send(
     cdef char word[ECHO_BYTES_MAX]
     if not echo_may_join(c) or reply[0] == c'-':   # an error is counted where it is written
         return False
+    if local_is_time(replica, c.request.command, reply):   # it would be earlier than the requests ahead of it
+        return False
     if size >= u64_min(ECHO_BYTES_MAX, c.parser.value_bytes_max) or not connection_echo(c):
         return False
     word[0] = <char>(c.queue.home if transaction_queues(c) else database)

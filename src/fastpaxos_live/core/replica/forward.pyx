@@ -351,9 +351,9 @@ cdef inline void forward_take_replies(
 cdef inline void forward_relay(Client *c, const char *payload, size_t size, uint32_t count) noexcept nogil:
     # Add replies that another replica wrote: the last bytes of `count` replies, and perhaps the beginning of another.
     debug_expect(count <= c.stream.unanswered, b"replies must not outnumber unanswered requests")
-    client_note_exec_reply(c, payload, size)
     buf_add(&c.output, payload, size)
     c.replies += count
+    client_note_exec_reply(c, size, count)
     if count:
         connection_whole(c)
     elif size:

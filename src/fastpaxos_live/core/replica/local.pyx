@@ -1,6 +1,8 @@
 # TIME, WAIT and WAITAOF in their usual forms. The driver could answer them only after all earlier requests, which would
 # end the batch of a pipeline. A WAIT for at most a majority need not wait: its reply follows those of the writes. The
 # same holds for WAITAOF at a master while the cell surely syncs each write. A follower may not know of a change yet.
+#
+# TIME is read when the requests ahead of it have run. So it is no echo, and after MULTI it is a note of the driver.
 
 cdef struct Local:
     void *clock         # the driver's function, which the Replica keeps alive; NULL: the driver answers all of them
@@ -17,7 +19,7 @@ cdef void local_answer(ReplicaState *replica, Client *c) noexcept nogil:
     if replica.local.clock == NULL or not c.request.command or c.peer:
         return
     name = &resp_commands[c.request.command - 1].name
-    if resp_is(name, b"TIME") and c.parser.argc == 1:
+    if resp_is(name, b"TIME") and c.parser.argc == 1 and c.transaction == TRANSACTION_OUTSIDE:
         replica.local.time_row = c.request.command
         local_reply_time(replica, reply)
     elif resp_is(name, b"WAIT") and c.parser.argc == 3 and local_has_numbers(replica, c):

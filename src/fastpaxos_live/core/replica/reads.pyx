@@ -178,8 +178,8 @@ cdef void replica_release_reads(ReplicaState *replica) noexcept nogil:
                 client_touch(replica, c)
                 if c.connection == CONNECTION_WAITING:
                     replica_queue(replica, c)
-            elif replica.now - c.held_since > replica.settings.write_timeout_us:   # as in a boost on slow disks
-                replica_end(replica, c, connection_hears(c), TIMED_OUT, False)
+            elif deadline_has_passed(replica, c, c.held_since):   # as in a boost on slow disks
+                replica_end(replica, c, connection_hears(c), deadline_reason_for(replica, c), False)
             else:
                 client_push(&replica.held, c)
         client_unref(c)

@@ -10,6 +10,7 @@ cdef enum:     # why a request has no result
     CUT_OFF
     NOT_READ   # the origin of a stream sees this as CUT_OFF
     CLOSED     # likewise
+    NO_MAJORITY  # likewise
     DISK_FULL  # the outcome is always known
 
 cdef extern from *:
@@ -19,7 +20,7 @@ cdef extern from *:
     #define ERRORS(text) { \\
         text("the master changed"), text("no majority answered within write_timeout_ms"), \\
         text("the connection to the master broke"), text("the replies were not taken"), \\
-        text("the replica has closed this connection")}
+        text("the replica has closed this connection"), text("this replica hears no majority")}
     static const char *const ERR_NOT_DONE[] = ERRORS(NOT_DONE);
     static const char *const ERR_UNKNOWN[] = ERRORS(UNKNOWN);
     """
@@ -64,10 +65,23 @@ cdef inline void client_write_text(Client *c, const char *reply) noexcept nogil:
     client_write(c, reply, strlen(reply))
 
 
-cdef inline void client_note_exec_reply(Client *c, const char *reply, size_t size) noexcept nogil:
-    # Note whether a transaction was executed, from the beginning of its reply: an array that is not null.
+cdef inline void client_note_exec_reply(Client *c, size_t size, uint32_t count) noexcept nogil:
+    # Look at the last bytes of the output, which complete `count` replies, if a transaction's outcome is awaited.
+    if db_unlikely(c.transaction != TRANSACTION_OUTSIDE):
+        client_note_outcome(c, size, count)
+
+
+cdef void client_note_outcome(Client *c, size_t size, uint32_t count) noexcept nogil:
+    # It was executed if its reply is an array that is not null. If it has late notes, that reply is withheld.
+    cdef const char *reply = c.output.data + c.output.end - size
+    debug_expect(size <= buf_size(&c.output) and count <= c.replies, b"the reply must be in the output")
     if c.transaction == TRANSACTION_AWAITED and size > 1 and reply[0] == c'*' and reply[1] != c'-':
         connection_executed(c)
+    if c.transaction == TRANSACTION_EXECUTED and buf_size(&c.queue.late):
+        buf_add(&c.queue.late, reply, size)
+        c.queue.is_withheld = True
+        c.replies -= count
+        c.output.end -= size
 
 
 cdef inline void client_drop_replies(Client *c) noexcept nogil:
@@ -124,8 +138,8 @@ cdef inline void replica_answer_read(
     else:
         db_run(&replica.dbs, read, time_ms, c.resp, output)
     replica.dbs.lone_read = NULL
-    client_note_exec_reply(c, output.data + output.start + before, buf_size(output) - before)
     count_reply(&replica.counts, output, before, command)
+    client_note_exec_reply(c, buf_size(output) - before, 1)
     if buf_size(&replica.dbs.shared.failures):
         count_failures(&replica.counts, &replica.dbs.shared.failures, read + db_op_size(read), size - db_op_size(read))
     if db_unlikely(c.waiter != NULL):
@@ -155,9 +169,8 @@ cdef void client_resume(ReplicaState *replica, Client *c) noexcept nogil:
     what = connection_settled(c)
     if what & DO_OMIT:
         replica_omit(replica, c)
-    if what & DO_FLUSH:
-        replica_write_push(replica, c, c.pushes.data + c.pushes.start, buf_size(&c.pushes))
-        buf_leave(&c.pushes)
+    if what & DO_FLUSH and not c.queue.is_withheld:
+        replica_flush_pushes(replica, c)
     if what & DO_LAST:
         if c.parser.error != NULL:
             client_write_last(c, b"-ERR ", 5)
@@ -173,12 +186,18 @@ cdef size_t replica_push(ReplicaState *replica, Client *c, const char *data, siz
     # See interfaces.ReplicaDriver.push.
     cdef int what = connection_push(c) if size else 0
     debug_expect(not c.peer, b"only a local client gets pushes")
-    if what & DO_DEFER:
+    if what & DO_DEFER or (what and c.queue.is_withheld):
         buf_add(&c.pushes, data, size)
     elif what:
         replica_write_push(replica, c, data, size)
     client_account(replica, c)
     return buf_size(&c.output) + buf_size(&c.pushes)
+
+
+cdef void replica_flush_pushes(ReplicaState *replica, Client *c) noexcept nogil:
+    # Write the pushes that have waited for replies.
+    replica_write_push(replica, c, c.pushes.data + c.pushes.start, buf_size(&c.pushes))
+    buf_leave(&c.pushes)
 
 
 cdef void replica_write_push(ReplicaState *replica, Client *c, const char *data, size_t size) noexcept nogil:
@@ -291,7 +310,7 @@ cdef void replica_let_go(ReplicaState *replica, Client *c) noexcept nogil:
 
 cdef void replica_end(ReplicaState *replica, Client *c, bint is_lost, int reason, bint drops_replies) noexcept nogil:
     # End a connection. `is_lost`: its unanswered requests get errors first.
-    cdef uint64_t unknown = client_open_requests(c) + (c.connection == CONNECTION_CALLING)
+    cdef uint64_t unknown = u64_max(client_open_requests(c) + (c.connection == CONNECTION_CALLING), c.queue.is_withheld)
     cdef int what = connection_lost(c) if is_lost else connection_close(c)
     cdef bint tells = what & DO_TELL != 0
     expect(reason < DISK_FULL, b"a connection's end reason must have an error text")

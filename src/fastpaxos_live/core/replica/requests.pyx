@@ -237,7 +237,7 @@ cdef inline bint request_execute(ReplicaState *replica, Client *c) noexcept nogi
     if c.request.needs & NEEDS_TRIES:
         return blocking_execute(replica, c)   # each try is submitted
     if c.request.needs & NEEDS_OUTCOME:
-        return transaction_exec_with_select(replica, c)
+        return transaction_exec_for_outcome(replica, c)
     return request_submit(replica, c)
 
 
@@ -297,7 +297,7 @@ cdef inline bint request_dispatch(ReplicaState *replica, Client *c) noexcept nog
         return replica_refuse_stopping(replica, c)
     if log_is_paused(&replica.log) and not c.peer:
         return replica_wait_for_successor(replica, c)
-    if db_unlikely(c.queue.watch_stream != 0) and client_is_exec(c) and not transaction_add_recalled(c):
+    if db_unlikely(c.queue.watch_stream != 0) and client_is_exec(c) and not transaction_add_recalled(replica, c):
         return transaction_exec_remote(replica, c)
     if replica_serving(replica):
         if db_unlikely(replica.clustering.is_alert):
@@ -327,24 +327,30 @@ cdef inline bint request_takes_marked(ReplicaState *replica, Client *c) noexcept
     return False
 
 
-cdef bint transaction_exec_with_select(ReplicaState *replica, Client *c) noexcept nogil:
-    # Execute a transaction that ends in another database. Return False until the outcome is known: the database of the
-    # next request depends on it.
+cdef bint transaction_exec_for_outcome(ReplicaState *replica, Client *c) noexcept nogil:
+    # Execute a transaction, and return False until its outcome is known. Its late notes depend on that, or the database
+    # of the next request does.
     cdef bint sent = True
     cdef int what
-    debug_expect(c.queue.next != c.database, b"this transaction must end in another database")
+    debug_expect(c.queue.next != c.database or buf_size(&c.queue.late) > 0, b"something must depend on the outcome")
     if connection_depart(c):
         sent = request_submit(replica, c)
         replica_charge(replica, request_size(c) if sent else 0)
+    if c.queue.is_withheld and c.sending == SENDING_HELD:
+        return False   # its tests may have seen stale data; the lease check gives it a turn
     what = connection_follow(c)
     if what & DO_SELECT:
         c.database = c.queue.next
+    if what and c.queue.is_withheld:
+        return request_call(replica, c)
+    if what and sent:
+        queue_drop_late(&c.queue)
     return sent and what != 0
 
 
 # Requests that the driver answers.
 cdef bint request_call(ReplicaState *replica, Client *c) noexcept nogil:
-    debug_expect(c.request.kind == RESP_CALL, b"the host answers only calls")
+    debug_expect(c.request.kind == RESP_CALL or c.queue.is_withheld, b"the host answers only calls")
     if c.peer:
         return replica_reply(replica, c, ERR_NOT_HERE, strlen(ERR_NOT_HERE))
     if not connection_call(c):
@@ -370,6 +376,10 @@ cdef void replica_answer_call(
     c.request.consume = 0
     if connection_answered(c):
         replica_omit(replica, c)
+    if db_unlikely(c.queue.is_withheld):
+        queue_drop_late(&c.queue)
+        if buf_size(&c.pushes) and connection_hears(c):
+            replica_flush_pushes(replica, c)
     if close:
         connection_finish(c)
         buf_rest(&c.input, IDLE_BYTES)   # or the end would return its pages, which the next connection needs again

@@ -47,6 +47,9 @@ cdef bytes runner_transaction(Workspace workspace, const char *op):
     cdef list replies
     cdef const char *part
     cdef Parts parts
+    cdef uint64_t total = count + db_op_counted(db_op_arg(op), 0)
+    if total > PARTS_MAX and not workspace.may_be_long:   # runner_part does not count these
+        workspace.charge(COST_CALL * (total - PARTS_MAX))
     db_parts(op, &parts)
     for _ in range(db_op_counted(db_op_arg(op), 0)):
         passed &= runner_part(workspace, db_next_part(&parts)) == b":1\r\n"

@@ -265,8 +265,8 @@ cdef size_t scripts_apply(
         pushes_note_writes(replica, hook.client)
     if output != NULL:
         buf_add(output, data + 4, size)
-        client_note_exec_reply(hook.client, data + 4, size)
         count_reply(&replica.counts, output, buf_size(output) - size, hook.command)
+        client_note_exec_reply(hook.client, size, 1)
     return end
 
 

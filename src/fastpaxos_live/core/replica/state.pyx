@@ -21,6 +21,7 @@ cdef struct Settings:           # see interfaces.Config
     uint64_t value_bytes_max    # the largest argument
     uint64_t wait_master_us     # how long a request waits while there is no master
     uint64_t write_timeout_us   # after this time the outcome of a write is unknown
+    uint64_t wait_majority_us   # from its arrival, until an outage ends a request's wait; 0: it never does
     uint64_t work_max           # work units for clients in one turn
     uint64_t meanwhile_bytes    # see GROWN_MEANWHILE
     uint64_t step_cost_max      # of a request on the copies, in a step that is not announced
@@ -97,6 +98,7 @@ cdef struct ReplicaState:
     Postponing postponing                  # CLIENT PAUSE
     Watchers watchers                      # calls of FPL.CHANGES
     Waiters waiters                        # blocking requests
+    Deadlines deadlines                    # of requests in an outage
     Stranding stranding                    # whether these wait in vain
     Scripts scripts                        # the clients that wait for a batch of scripts
     LongSteps long_steps                   # for those that exceed an ordinary step
@@ -151,6 +153,7 @@ cdef void replica_init(ReplicaState *replica) noexcept nogil:
     tap_arm(&replica.tap)
     pushes_init(replica)
     waiters_init(&replica.waiters)
+    replica.deadlines.look_at = 0 if replica.settings.wait_majority_us else <uint64_t>INSTANCE_MAX
     replica.open = batch_new()
 
 
@@ -209,6 +212,8 @@ cdef void replica_turn(ReplicaState *replica, uint64_t boot_us, uint64_t wall_ms
     replica_tidy_inputs(replica)
     replica_scrub(replica)
     replica_time_out(replica)
+    if db_unlikely(deadlines_want_turn(replica)) and deadlines_turn(replica):
+        scripts_release(replica)
     replica_end_idle(replica)
     access_end_strangers(replica)
     count_rate(&replica.counts, replica.now)
@@ -241,7 +246,7 @@ cdef uint64_t replica_wakeup(ReplicaState *replica) noexcept nogil:
     if db_unlikely(replica_rests(replica)) and at > replica.now:
         at += replica_doze_us(replica)
     at = u64_min(u64_min(at, replica.timeouts_at), watchers_wakeup(replica))
-    at = u64_min(at, long_steps_wakeup(replica))
+    at = u64_min(u64_min(at, long_steps_wakeup(replica)), deadlines_wakeup(replica))
     if buf_size(&replica.forwarded_touched) or buf_size(&replica.blocked) or db_wants_turn(&replica.dbs):
         at = u64_min(at, replica.now + RETRY_US)
     if replica.waiters.count:

@@ -17,7 +17,6 @@ cdef struct Tap:
     uint64_t least[RESP_ROWS + 1]   # by command: the work from which on tap_take must see a request
     uint8_t sampled[RESP_ROWS + 1]  # it has had its sample in this period
     bint shows_all                  # also what other replicas forward
-    uint32_t marked                 # connections whose requests are shown
     Buf shown                       # of TapRecord
     uint64_t period_us              # 0: nothing is timed; 1: everything
     uint64_t slow_us                # from this time on the driver wants the arguments
@@ -55,7 +54,7 @@ cdef void tap_free(Tap *tap) noexcept nogil:
 
 
 cdef inline uint64_t tap_least(const Tap *tap, uint32_t command) noexcept nogil:
-    if tap.shows_all or tap.marked or tap.period_us == 1 or (tap.period_us and not tap.sampled[command]):
+    if tap.shows_all or tap.period_us == 1 or (tap.period_us and not tap.sampled[command]):
         return 0
     return 0 if tap.audits[command] else WORK_HEAVY if tap.period_us else <uint64_t>INSTANCE_MAX
 
@@ -71,14 +70,6 @@ cdef void tap_begin_period(ReplicaState *replica) noexcept nogil:
     tap.sample_at = replica.now + tap.period_us
     memset(tap.sampled, 0, sizeof(tap.sampled))
     tap_arm(tap)
-
-
-cdef void tap_mark(Tap *tap, Client *c, bint on) noexcept nogil:
-    if c.is_tapped != on:
-        debug_expect(on or tap.marked > 0, b"a marked connection must have been counted")
-        c.is_tapped = on
-        tap.marked += 1 if on else -1
-        tap_arm(tap)
 
 
 cdef inline bint tap_wants(const Tap *tap, const Client *c, uint64_t work) noexcept nogil:
@@ -143,7 +134,7 @@ cdef void tap_take(ReplicaState *replica, Client *c, uint64_t work, size_t repli
         return
     if tap.audits[c.request.command] and not c.peer:
         tap_audit_request(tap, c, replied)
-    if tap.shows_all or c.is_tapped:
+    if tap.shows_all:
         tap_record(&tap.shown, c, replied, 0xFFFFFFFFU, 0xFFFFFFFFU, &size)
         replica_charge(replica, WORK_TAP + WORK_TAP_BYTE * size)
     if not tap.period_us or c.packs or tap.timing_count >= TIMED_MAX or not (is_sample or work >= WORK_HEAVY):

@@ -3,6 +3,10 @@
 # Requests after MULTI are queued where their client is connected, as operations. EXEC makes one MultiOp of them (PML
 # 5.6), with a test for each watched key. So all of them are executed at one moment, or none, whatever happens to the
 # master.
+#
+# The driver answers the requests that are not about data. Those with an effect are *late notes*: it gets the reply of a
+# transaction that was executed, runs them, and puts their replies in.
+#
 # After the operation come the numbers of its commands, for the error counters.
 #
 # The master keeps the tests of watched keys. For the client of another replica it keeps them with the stream of its
@@ -76,11 +80,11 @@ cdef void transaction_leave(Client *c) noexcept nogil:
 # The queue.
 cdef inline const char *transaction_refusal(const Client *c, uint64_t count, size_t size, uint64_t keys) noexcept nogil:
     # Return the error if a transaction is too long, else NULL. `size` includes the head of the operation.
-    if count > PARTS_MAX:
+    if count > MANY_PARTS_MAX:
         return REPLY_ERR_LONG_TRANSACTION
     if size > PARTS_BYTES_MAX and size > resp_parts_bytes_max(c.parser.value_bytes_max) + OP_BYTES + ITEM_BYTES:
         return REPLY_ERR_LONG_TRANSACTION
-    return REPLY_ERR_MANY_KEYS if keys > REQUEST_KEYS_MAX else NULL
+    return REPLY_ERR_TRANSACTION_KEYS if keys > REQUEST_KEYS_MAX else NULL
 
 
 cdef void queue_open(Queue *q) noexcept nogil:
@@ -163,7 +167,7 @@ cdef void transaction_exec(Client *c) noexcept nogil:
         connection_done(c)
         transaction_seal(c)
         c.database = c.queue.home
-        if next != c.database:
+        if next != c.database or buf_size(&c.queue.late):
             c.queue.next = next
             c.request.needs = NEEDS_OUTCOME
         return
@@ -288,7 +292,7 @@ cdef bint transaction_watch(ReplicaState *replica, Client *c) noexcept nogil:
     ):
         return replica_wait_for_expiry(replica, c)   # a write under way may still change an expired key
     error = transaction_refusal(
-        c, <uint64_t>before + count, end + request_size(c) + OP_BYTES * <size_t>count + ITEM_BYTES, 0)
+        c, <uint64_t>before + count, end + request_size(c) + OP_BYTES * <size_t>count + ITEM_BYTES, before + count)
     if error != NULL:
         return replica_reply(replica, c, error, strlen(error))
     replica_charge(replica, compared if compares else 0)
@@ -309,15 +313,17 @@ cdef void transaction_unwatch(ReplicaState *replica, Client *c) noexcept nogil:
         forward_hang_up(replica, c)   # the master forgets them with the stream
     c.queue.watch_stream = 0
     queue_drop_recalled(&c.queue)
+    queue_drop_late(&c.queue)   # of an EXEC that is refused
 
 
-cdef bint transaction_add_recalled(Client *c) noexcept nogil:
+cdef bint transaction_add_recalled(ReplicaState *replica, Client *c) noexcept nogil:
     # Add the tests that came back from earlier masters to a transaction; return whether it has all its tests.
     cdef Queue *q = &c.queue
     cdef const char *op = request_op(c)
     cdef size_t head = OP_BYTES + ITEM_BYTES, size = db_op_size(op) + buf_size(&q.recalled)
     cdef uint32_t counts[3]
     cdef Buf joined
+    cdef bint lacks_level
     cdef int i
     debug_expect(client_is_exec(c) and c.request.data.start == 0, b"only a transaction takes tests")
     if not q.recalled_count:
@@ -325,7 +331,9 @@ cdef bint transaction_add_recalled(Client *c) noexcept nogil:
     for i in range(3):
         counts[i] = db_op_counted(db_op_arg(op), i)
     counts[0] += q.recalled_count
-    if transaction_refusal(c, <uint64_t>counts[0] + counts[1], size, db_op_keys(op) + q.recalled_count) != NULL:
+    # The stage that checks the level is past.
+    lacks_level = counts[0] + counts[1] > PARTS_MAX and log_level_served(&replica.log) < LEVEL_MANY_PARTS
+    if lacks_level or transaction_refusal(c, counts[0] + counts[1], size, db_op_keys(op) + q.recalled_count) != NULL:
         q.watch_stream = RECALLED   # which names no stream, so the transaction fails
         return False
     memset(&joined, 0, sizeof(joined))

@@ -40,6 +40,8 @@ class Replica(LogInterface, ReplicaTools, ReplicaCluster):
 
     def feed_client(self, conn: int, data: bytes) -> None:
         client = self.clients.local[conn]
+        if client.connection == machine.CONNECTION_OPEN:  # else earlier requests have not begun
+            client.arrived_at = self.times.now
         client.input += data
         client.unindexed += len(data)
         client.pipeline_bytes += len(data)
@@ -135,8 +137,19 @@ class Replica(LogInterface, ReplicaTools, ReplicaCluster):
     def deferred(self, conn: int) -> list[bytes]:
         return self.requests.transactions.notes(self.clients.local[conn])
 
-    def answer_deferred(self, conn: int, replies: list[bytes]) -> None:
-        self.requests.answer_deferred(self.clients.local[conn], replies)
+    def answer_deferred(self, conn: int, replies: list[bytes], late: bytes) -> None:
+        self.requests.answer_deferred(self.clients.local[conn], replies, late)
+
+    def withheld(self, conn: int) -> bytes:
+        queue = self.clients.local[conn].queue
+        return bytes(queue.late) if queue.is_withheld else b""
+
+    def count_error(self, reply: bytes) -> None:
+        self.counters.reply(reply)
+
+    def is_watching(self, conn: int) -> bool:
+        queue = self.clients.local[conn].queue
+        return queue.watching > 0 or queue.watch_stream > 0
 
     def set_client(self, conn: int, resp: int, redirect: bool, readonly: bool = False) -> None:
         client = self.clients.local[conn]

@@ -12,9 +12,6 @@ class ReplicaTools(ReplicaState):
     def tap_all(self, on: bool) -> None:
         self.tap.shows_all = on
 
-    def tap_client(self, conn: int, on: bool) -> None:
-        self.clients.local[conn].is_tapped = on
-
     def drain_tap(self) -> list[Tapped]:
         shown, self.tap.shown = self.tap.shown, []
         return shown

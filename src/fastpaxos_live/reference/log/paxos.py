@@ -218,6 +218,14 @@ class PaxosLog:
         until = max(a.until, M.election_awaited(self.machines))
         return a.master if a.master != me and self.time.now < until and self.peers[a.master].links[1].up else 0
 
+    def majority_at(self) -> int:
+        """Return until when a majority is known to have been in touch, by its answers or its master's word; or 0."""
+        return M.reign_last(self.machines, self.time.now) if self.leads() else self.time.now if self.master() else 0
+
+    def give_up_us(self) -> int:
+        """Return after how long a silence of the majority a master resigns."""
+        return self.machines.give_up
+
     def reign_of(self, peer: int) -> int:
         """Return the highest number at which a peer has reigned, as its present connection shows; 0: at none."""
         return self.peers[peer].reign

@@ -6,7 +6,7 @@
 3. `admit_level`, if it is above the level that the cell is known to have: refuse it, wait, or let the master decide.
    Then `route`, at a replica that is not the master: redirect it, forward it, or wait for a master.
 4. `admit_write`, at the master: `_judge_write` has each reason, and `_defer_write` what follows from it. A write waits
-   for at most write_timeout. All others go into the open batch, by `_append`.
+   until its deadline (`deadlines.py`). All others go into the open batch, by `_append`.
 5. `admit_read`, `admit_deferred_read`: the replies of the batch are full.
 
 The bounds of a request refuse nothing, since they are often far too high. If they exceed a limit on time, bytes or
@@ -107,9 +107,10 @@ from .client import (
     is_exec,
 )
 from .clock import Clock
+from .deadlines import Deadlines
 from .forward import Forwarding
 from .marks import mark_write
-from .replies import CLOSED, ERR_NOT_DONE, MASTER_CHANGED, NOT_READ, TIMED_OUT, Replies
+from .replies import CLOSED, ERR_NOT_DONE, MASTER_CHANGED, NOT_READ, Replies
 from .room import RoomQueue
 from .watched_keys import renew
 
@@ -166,6 +167,7 @@ class Admission:
         self.memory_used: Callable[[], int] = int  # `ReplicaState` sets it
         self.refused_memory = 0  # requests
         self.masterless = 0  # since when no master is known; 0: one is known
+        self.deadlines = Deadlines(config, clock, log, batches, forwarding)
         self.is_stranded = False  # stranded.py
         self.outage = b""  # the driver's error in place of ERR_NO_MASTER
         self.admitted_at = 0  # when a request last got into the open batch
@@ -206,7 +208,7 @@ class Admission:
         unless none has had its turn for write_timeout.
         """
         now, since = self.clock.now, max(client.waiting_since, self._large_at)
-        if client.peer or (client.waiting_since and now - since > self.config["write_timeout_us"]):
+        if client.peer or (client.waiting_since and self.deadlines.has_passed(client, since)):
             return True
         sizes = [self.batches.flight_memory + self.batches.open.growth.memory]
         for other in self.replies.clients.local.values():
@@ -260,7 +262,8 @@ class Admission:
         return self._wait_for_master(client)
 
     def _wait_for_master(self, client: Client) -> bool:
-        if self.masterless and self.clock.now - self.masterless > self.config["wait_master_us"]:
+        is_late = self.masterless and self.clock.now - self.masterless > self.config["wait_master_us"]
+        if is_late or self.deadlines.is_cut_short(client, self.deadlines.heard_at):
             return self.refuse(client, self.outage or ERR_NO_MASTER)
         return self.scheduler.park(client, WAITS_TURN)
 
@@ -548,7 +551,7 @@ class Admission:
         return done
 
     def wait(self, client: Client) -> bool:
-        """Retry the request in the next turn, or refuse it after write_timeout, whatever a disk or a majority does."""
+        """Retry the request in the next turn, or refuse it at its deadline, whatever a disk or a majority does."""
         if self.is_overdue(client):
             return self.refuse_overdue(client)
         return self.scheduler.park(client, WAITS_TURN)
@@ -574,8 +577,8 @@ class Admission:
     def _overdue_error(self, client: Client) -> bytes:
         if client.needs & NEEDS_LONG_STEP:
             return ERR_NO_LONG_STEP
-        if self.batches.is_stalled or not self.log.serving():  # moves and eviction need the log, too
-            return ERR_NOT_DONE[TIMED_OUT]
+        if self.batches.is_stalled or self.deadlines.outage_at or not self.log.serving():
+            return ERR_NOT_DONE[self.deadlines.reason_for(client)]  # moves and eviction need the log, too
         if self.clustering.is_alert():
             return ERR_STILL_MOVING
         return ERR_NOT_FREED if self.is_over_memory() and not self.is_memory_full() else ERR_NO_TURN
@@ -586,7 +589,7 @@ class Admission:
         After such a timeout the client's next requests fail at once, until any request is admitted again.
         """
         now = self.clock.now
-        if client.waiting_since and now - client.waiting_since > self.config["write_timeout_us"]:
+        if client.waiting_since and self.deadlines.has_passed(client, client.waiting_since):
             client.timed_out_at = now
         if client.timed_out_at and self.admitted_at <= client.timed_out_at:
             return True

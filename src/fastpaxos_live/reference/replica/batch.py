@@ -274,5 +274,12 @@ class Batches:
                 for _, client, _, _ in batch.hooks:
                     self.replies.fail_unknown(client, TIMED_OUT)
                 self._account()
-        if self.open.hooks and self.clock.now - self.open.opened_us > limit:
+            else:
+                for client in self._overdue_in(self.in_flight[instance], limit):
+                    self.replies.fail_unknown(client, TIMED_OUT)
+        if self.open.hooks and (self.clock.now - self.open.opened_us > limit or self._overdue_in(self.open, limit)):
             self.fail_open(TIMED_OUT)
+
+    def _overdue_in(self, batch: Batch, limit: int) -> list[Client]:
+        # The wait before the batch counts, too. But while the log advances, an outcome is nearer than an error.
+        return [client for client, since in batch.waits if self.is_stalled and self.clock.now - since > limit]

@@ -42,7 +42,7 @@ IN_READY, IN_TOUCHED, IN_BLOCKED = 1, 2, 4  # bits of `Client.lists`: the lists 
 NEEDS_SCRIPT = 1  # it has a script
 NEEDS_LEVEL = 2  # it is above the level that the cell was last known to have
 NEEDS_TRIES = 4  # it may block
-NEEDS_OUTCOME = 8  # it is a transaction that ends in another database, so the next request depends on its outcome
+NEEDS_OUTCOME = 8  # it is a transaction whose outcome decides on late notes, or on the database of the next request
 NEEDS_COPIES = 16  # its bounds are too high for the log to take it as it is, so it runs as a script does
 NEEDS_LONG_STEP = 32  # it has exceeded the budget of an ordinary step there
 
@@ -170,16 +170,23 @@ class Queue:
     home: int = 0  # the database in which the transaction began
     next: int = 0  # the database in which it ended, if that was another one
     has_notes: bool = False  # some of its replies are only notes of the driver
+    # What the driver needs for the notes that run after the transaction; then the reply, if that was executed.
+    late: bytearray = field(default_factory=bytearray)
+    is_withheld: bool = False  # `late` has some of that reply, which the driver has not replaced yet
 
     def size(self) -> int:
         """Return the number of buffered bytes, which is the same in both cores."""
         size = 0 if self.parts is None else OP_BYTES + ITEM_BYTES + len(self.parts)
-        return size + len(self.commands) + len(self.watched) + len(self.recalled)
+        return size + len(self.commands) + len(self.watched) + len(self.recalled) + len(self.late)
 
     def drop(self) -> None:
         """Drop everything since MULTI."""
         self.parts = None
         self.commands.clear()
+
+    def drop_late(self) -> None:
+        self.late.clear()
+        self.is_withheld = False
 
     def drop_recalled(self) -> None:
         self.recalled.clear()
@@ -274,6 +281,8 @@ class Client:
     redirect: bool = False  # it wants MOVED, since it sent CLUSTER or READONLY
     readonly: bool = False  # it wants no MOVED for reads
     active_at: int = 0  # when data last came or went
+    arrived_at: int = field(default=0, kw_only=True)  # when the first request came that has not begun, or the last one
+    cut_short_at: int = field(default=0, kw_only=True)  # when an outage last ended a wait of one of its requests
     accounted: int = 0  # its share of `Clients.bytes`
     packs: bool = False  # it may send packed transactions: it is forwarded, or the driver's own
     marks: int = 0  # from the driver (spec/pushes.py)
@@ -300,7 +309,6 @@ class Client:
     timed_out_at: int = 0  # when a request had waited too long; 0 if one was admitted since
     stuck_at: int = 0  # when it first had to wait for anything, or a pause ended; outdated unless it has waited
     waits: int = WAITS_REPLIES  # why its last try did not end it
-    is_tapped: bool = False  # the driver is shown all requests of the connection
     # Its blocking request (blocking.py).
     waiter: Waiter | None = None  # from its first try until it ends; only at the replica that has the connection
     waiter_bytes: int = 0  # that this takes
@@ -398,10 +406,20 @@ class Client:
         self.output += reply
         self.counts.reply(reply)
 
-    def note_exec_reply(self, reply: bytes) -> None:
-        """Note whether a transaction was executed, from the beginning of its reply: an array that is not null."""
-        if self.transaction == machine.TRANSACTION_AWAITED and reply[:1] == b"*" and reply[1:2] != b"-":
+    def note_exec_reply(self, size: int, count: int = 1) -> None:
+        """Look at the last bytes of the output, which complete `count` replies, if a transaction's outcome is awaited.
+
+        It was executed if its reply is an array that is not null. If it has late notes, that reply is withheld.
+        """
+        at = len(self.output) - size
+        head = self.output[at : at + 2]
+        if self.transaction == machine.TRANSACTION_AWAITED and head[:1] == b"*" and head[1:] != b"-":
             machine.connection_executed(self)
+        if self.transaction == machine.TRANSACTION_EXECUTED and self.queue.late:
+            self.queue.late += self.output[at:]
+            self.queue.is_withheld = True
+            self.replies -= count
+            del self.output[at:]
 
     def drop_replies(self) -> None:
         """Drop replies that must never be sent; the connection has to end."""
@@ -444,6 +462,7 @@ class Client:
         self.stream.release_all()
         self.queue.clear()
         self.queue.drop_recalled()
+        self.queue.drop_late()
         self.kind, self.data, self.listing = NOTHING, b"", None
 
 
@@ -482,6 +501,8 @@ class Batch:
     count: int = 0  # operations
     # Kind, client, command, and data: a reply, a read, or the rest of the client's request after its write.
     hooks: list[tuple[int, Client, str, bytes]] = field(default_factory=list)
+    # The clients whose requests had waited before they got a hook, and since when.
+    waits: list[tuple[Client, int]] = field(default_factory=list, kw_only=True)
     opened_us: int = 0  # when the first client began to wait
     reply_bytes: int = 0  # upper bound of the replies that contain values
     growth: Growth = field(default_factory=Growth)  # how its operations may enlarge the store
@@ -528,6 +549,8 @@ class Batch:
     def hook(self, kind: int, client: Client, command: str, data: bytes) -> None:
         """Defer a reply of `client` until everything that is in this batch now is applied."""
         self.hooks.append((kind, client, command, data))
+        if client.waiting_since:
+            self.waits.append((client, client.waiting_since))
         client.pending += 1
         client.batch = self
 

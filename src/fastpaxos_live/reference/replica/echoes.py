@@ -16,6 +16,8 @@ def send(client: Client, reply: bytes, database: int) -> bool:
     """Add a reply to the client's stream; return False if it has to wait for the earlier ones instead."""
     if not _may_join(client) or reply.startswith(b"-"):  # an error is counted where it is written
         return False
+    if client.command == "time" and reply.startswith(b"*"):  # it would be earlier than the requests ahead of it
+        return False
     if len(reply) >= min(ECHO_BYTES_MAX, client.parser.value_bytes_max) or not machine.connection_echo(client):
         return False
     word = bytes([client.queue.home if machine.transaction_queues(client) else database]) + reply

@@ -51,9 +51,9 @@ ID_MASK = 0xFFFFFFFF  # the client's id in that of its stream
 
 def _relay(client: Client, payload: bytes, count: int) -> None:
     # Adds replies that another replica wrote: the last bytes of `count` replies, and perhaps the beginning of another.
-    client.note_exec_reply(payload)
     client.output += payload
     client.replies += count
+    client.note_exec_reply(len(payload), count)
     if count:
         machine.connection_whole(client)
     elif payload:

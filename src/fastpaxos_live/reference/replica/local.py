@@ -3,6 +3,8 @@
 The driver could answer them only after all earlier requests, which would end the batch of a pipeline. A WAIT for at
 most a majority has nothing to wait for: its reply follows those of the writes. The same holds for WAITAOF at a master
 while the cell surely syncs each write. A follower may not know of a change of the policy yet.
+
+TIME is read when the requests ahead of it have run. So it is no echo, and after MULTI it is a note of the driver.
 """
 
 from collections.abc import Callable
@@ -47,7 +49,7 @@ class Local:
         if self.clock is None or client.peer:
             return
         command, args = client.command, client.parser.args
-        if command == "time" and len(args) == 1:
+        if command == "time" and len(args) == 1 and client.transaction == machine.TRANSACTION_OUTSIDE:
             client.answer(time_reply(self.clock() // 1000))
         elif command == "wait" and _has_numbers(args, quorum - 1, WAITED_MAX):
             client.answer(integer(quorum - 1))

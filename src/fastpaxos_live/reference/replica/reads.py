@@ -15,7 +15,7 @@ from .batch import Batches
 from .client import LATE_READ_HOOK, READ_HOOK, WAITS_TURN, Client, Clients, Scheduler, is_exec, is_listing
 from .clock import Clock
 from .forward import Forwarding
-from .replies import MASTER_CHANGED, TIMED_OUT, Replies
+from .replies import MASTER_CHANGED, Replies
 from .watched_keys import renew
 
 
@@ -151,8 +151,8 @@ class Reads:
                 self.clients.touch(client)
                 if client.connection == machine.CONNECTION_WAITING:
                     self.scheduler.queue(client)
-            elif now - client.held_since > self.config["write_timeout_us"]:  # as in a boost on slow disks
-                self.replies.end(client, machine.connection_hears(client), TIMED_OUT)
+            elif self.admission.deadlines.has_passed(client, client.held_since):  # as in a boost on slow disks
+                self.replies.end(client, machine.connection_hears(client), self.admission.deadlines.reason_for(client))
             else:
                 self.replies.held.append(client)
         # If the last early heartbeat is confirmed, the replies that still wait came after it.

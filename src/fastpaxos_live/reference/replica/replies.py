@@ -22,11 +22,11 @@ from .pushes import Pushes
 HOOK_BYTES = 32  # size of a hook, without its reply
 
 # Why a request has no result. Only requests that no other replica can have received were certainly not executed.
-# The origin of a stream sees NOT_READ and CLOSED as CUT_OFF.
-MASTER_CHANGED, TIMED_OUT, CUT_OFF, NOT_READ, CLOSED, DISK_FULL = range(6)
+# The origin of a stream sees NOT_READ, CLOSED and NO_MAJORITY as CUT_OFF.
+MASTER_CHANGED, TIMED_OUT, CUT_OFF, NOT_READ, CLOSED, NO_MAJORITY, DISK_FULL = range(7)
 REASONS = (
     b"the master changed", b"no majority answered within write_timeout_ms", b"the connection to the master broke",
-    b"the replies were not taken", b"the replica has closed this connection",
+    b"the replies were not taken", b"the replica has closed this connection", b"this replica hears no majority",
 )  # fmt: skip
 ERR_DISK_FULL = b"-ERR disk full, nothing was done\r\n"
 ERR_DISK_LOST = b"-ERR disk lost, nothing was done\r\n"
@@ -78,7 +78,7 @@ class Replies:
         if client.marks:
             self.pushes.note_operation(client, data[at : at + op_size(data, at)], is_executed=True)
         reply = bytes(client.output[before:])
-        client.note_exec_reply(reply)
+        client.note_exec_reply(len(reply))
         client.counts.result(reply, command, parts, self.dbs.shared)
         if client.waiter is not None and self.take_reply(client, reply, True, 0):
             del client.output[before:]
@@ -90,7 +90,7 @@ class Replies:
         if machine.connection_hears(client):
             client.replies += 1
             client.output += reply
-            client.note_exec_reply(reply)
+            client.note_exec_reply(len(reply))
             client.counts.result(reply, command, b"", self.dbs.shared)
 
     def read(self, client: Client, command: str, data: bytes, time_ms: int, hold: bool) -> None:
@@ -121,9 +121,8 @@ class Replies:
         what = machine.connection_settled(client)
         if what & machine.DO_OMIT:
             self.omit(client)
-        if what & machine.DO_FLUSH:
-            self._write_push(client, client.pushes)
-            client.pushes.clear()
+        if what & machine.DO_FLUSH and not client.queue.is_withheld:
+            self.flush_pushes(client)
         if what & machine.DO_LAST:
             if client.last_reply:
                 client.write_last(client.last_reply)
@@ -140,12 +139,17 @@ class Replies:
     def push(self, client: Client, data: bytes) -> int:
         """See `interfaces.ReplicaDriver.push`."""
         what = machine.connection_push(client) if data else 0
-        if what & machine.DO_DEFER:
+        if what & machine.DO_DEFER or what and client.queue.is_withheld:
             client.pushes += data
         elif what:
             self._write_push(client, data)
         self.clients.account(client)
         return len(client.output) + len(client.pushes)
+
+    def flush_pushes(self, client: Client) -> None:
+        """Write the pushes that have waited for replies."""
+        self._write_push(client, client.pushes)
+        client.pushes.clear()
 
     def _write_push(self, client: Client, data: bytes | bytearray) -> None:
         if client.hearing != machine.HEARING_ALL:
@@ -210,7 +214,7 @@ class Replies:
         is_calling = client.connection == machine.CONNECTION_CALLING
         what = machine.connection_lost(client) if is_lost else machine.connection_close(client)
         what |= machine.DO_DROP if drops_replies else 0
-        unknown = client.open_requests() + is_calling
+        unknown = max(client.open_requests() + is_calling, client.queue.is_withheld)
         tells = what & machine.DO_TELL
         if what & machine.DO_DROP:
             unknown += client.replies

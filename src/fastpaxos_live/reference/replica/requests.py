@@ -209,7 +209,7 @@ class Requests:
         if client.needs & NEEDS_TRIES:
             return self.blocking.execute(client)  # each try is submitted
         if client.needs & NEEDS_OUTCOME:
-            return self._exec_with_select(client)
+            return self._exec_for_outcome(client)
         return self._submit(client)
 
     def _execute_without_data(self, client: Client) -> bool:
@@ -294,15 +294,21 @@ class Requests:
             self.replies.close(client, MASTER_CHANGED)
         return False
 
-    def _exec_with_select(self, client: Client) -> bool:
-        # A transaction that ends in another database waits for its outcome: the next request's database depends on it.
+    def _exec_for_outcome(self, client: Client) -> bool:
+        # Waits for the outcome of a transaction. Its late notes depend on that, or the next request's database does.
         sent = True
         if machine.connection_depart(client):
             sent = self._submit(client)
             self.scheduler.charge(len(client.data) if sent else 0)
+        if client.queue.is_withheld and client.sending == machine.SENDING_HELD:
+            return False  # its tests may have seen stale data; the lease check gives it a turn
         what = machine.connection_follow(client)
         if what & machine.DO_SELECT:
             client.database = client.queue.next
+        if what and client.queue.is_withheld:
+            return self._call(client)
+        if what and sent:
+            client.queue.drop_late()
         return sent and what != 0
 
     # --- requests that the driver answers
@@ -334,17 +340,21 @@ class Requests:
             self.transactions.answered(client, reply, refused)
         if machine.connection_answered(client):
             self.replies.omit(client)
+        if client.queue.is_withheld:
+            client.queue.drop_late()
+            if client.pushes and machine.connection_hears(client):
+                self.replies.flush_pushes(client)
         if close:
             machine.connection_finish(client)
         self.clients.touch(client)
         self.scheduler.queue(client)
 
-    def answer_deferred(self, client: Client, replies: list[bytes]) -> None:
+    def answer_deferred(self, client: Client, replies: list[bytes], late: bytes) -> None:
         """See `interfaces.ReplicaDriver.answer_deferred`."""
         if client.connection != machine.CONNECTION_CALLING:
             return
         self.call_work += sum(map(len, replies))
-        self.transactions.exec_answered(client, replies)
+        self.transactions.exec_answered(client, replies, late)
         if client.kind in (READ, WRITE):
             client.needs |= self._needs_of(client.data)
         if client.marks:

@@ -132,6 +132,8 @@ class ReplicaState:
         self.dbs.tidy()
         self.comparing.scrub()
         self._time_out()
+        if self.admission.deadlines.turn():
+            self.scripts.release()
         self.limits.end_idle()
         self.access.end_strangers()
         self.counters.update_rate(self.times.now)
@@ -162,6 +164,7 @@ class ReplicaState:
         if self.comparing.rests() and at > now:
             at += self.comparing.doze_us()
         at = min(at, self.timeouts_at, self.watchers.wakeup(), self.scripts.long_steps.wakeup())
+        at = min(at, self.admission.deadlines.wakeup(self.admission.masterless > 0))
         if self.clients.forwarded_touched or self.forwarding.blocked or self.dbs.is_untidy():
             at = min(at, now + RETRY_US)
         if self.waiters.all:

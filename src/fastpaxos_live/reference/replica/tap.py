@@ -64,7 +64,7 @@ class Tap:
             return
         if self.audits and not client.peer and not _error(client, replied):
             self._audit_request(client)
-        if self.shows_all or client.is_tapped:
+        if self.shows_all:
             in_multi = machine.transaction_queues(client)
             arguments = [b"EXEC"] if client.packs and client.command == "exec" else list(client.parser.args)
             self.shown.append(

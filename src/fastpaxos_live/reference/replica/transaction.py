@@ -4,6 +4,9 @@ Requests after MULTI are queued where their client is connected, as operations. 
 5.6), with a test for each watched key. So all of them are executed at one moment, or none, whatever happens to the
 master.
 
+The driver answers the requests that are not about data. Those with an effect are *late notes*: it gets the reply of a
+transaction that was executed, runs them, and puts their replies in.
+
 After the operation come the numbers of its commands, for the error counters.
 
 The master keeps the tests of watched keys. For the client of another replica it keeps them with the stream of its
@@ -26,11 +29,12 @@ from ...codec.ops import (
 )
 from ...codec.reply import OK, null_array
 from ...interfaces import DEFERRED
-from ...spec.errors import ERR_LONG_TRANSACTION, ERR_MANY_KEYS
+from ...spec.errors import ERR_LONG_TRANSACTION, ERR_TRANSACTION_KEYS
 from ...spec.formats import OP_BYTES
+from ...spec.levels import LEVEL_MANY_PARTS
 from ...spec.limits import DATABASES_MAX, NUMBER_BYTES, REQUEST_KEYS_MAX, UNCOUNTED
 from ...spec.numbering import NUMBERS
-from ...spec.operations import MULTIOP_PLAIN, OP_LITERAL, OP_MULTIOP, PARTS, PARTS_BYTES_MAX, PARTS_MAX
+from ...spec.operations import MANY_PARTS_MAX, MULTIOP_PLAIN, OP_LITERAL, OP_MULTIOP, PARTS, PARTS_BYTES_MAX, PARTS_MAX
 from ..commands.apply import multiop_size, reads_expired
 from ..commands.dispatch import COMMANDS
 from ..commands.multiop import watch
@@ -60,9 +64,9 @@ ERR_DISCARD = b"-ERR DISCARD without MULTI\r\n"
 
 def _refusal(client: Client, count: int, size: int, keys: int) -> bytes:
     # Returns the error if a transaction is too long, else nothing.
-    if count > PARTS_MAX or size > parts_bytes_max(client.parser.value_bytes_max):
+    if count > MANY_PARTS_MAX or size > parts_bytes_max(client.parser.value_bytes_max):
         return ERR_LONG_TRANSACTION
-    return ERR_MANY_KEYS if keys > REQUEST_KEYS_MAX else b""
+    return ERR_TRANSACTION_KEYS if keys > REQUEST_KEYS_MAX else b""
 
 
 def _note_at(parts: bytes, at: int) -> bytes:
@@ -179,10 +183,10 @@ class Transactions:
         parts = bytes(client.queue.parts or b"")
         return [note for at in op_places(parts, 0) if (note := _note_at(parts, at))]
 
-    def exec_answered(self, client: Client, replies: list[bytes]) -> None:
+    def exec_answered(self, client: Client, replies: list[bytes], late: bytes) -> None:
         """Replace the notes by these replies, and make the transaction the client's request."""
         queue, left = client.queue, iter(replies)
-        old = bytes(queue.parts or b"")
+        old, queue.late = bytes(queue.parts or b""), bytearray(late)
         queue.has_notes, queue.parts = False, bytearray().join(
             self._literal(next(left)) if _note_at(old, at) else old[at : at + op_size(old, at)]
             for at in op_places(old, 0))
@@ -208,7 +212,7 @@ class Transactions:
             client.answer(ERR_ABORTED, UNWATCH)
         else:
             self._seal(client, bytes(parts), commands)
-            if next != client.database:
+            if next != client.database or client.queue.late:
                 client.queue.next, client.needs = next, NEEDS_OUTCOME
 
     def _seal(self, client: Client, parts: bytes, commands: bytes) -> None:
@@ -253,7 +257,7 @@ class Transactions:
             return self.admission.wait_for_expiry(client)  # a write under way may still change an expired key
         database, keys = op_database(client.data, 0), [key for key, _ in op_decode(client.data, 0).items]
         size = len(queue.watched) + len(client.data) + OP_BYTES * (len(keys) - 1)
-        if error := _refusal(client, queue.watching + len(keys), size, 0):
+        if error := _refusal(client, queue.watching + len(keys), size, queue.watching + len(keys)):
             return self.replies.reply(client, error)
         compared = queue.watching * len(keys)
         compares = compared <= PARTS_MAX and queue.watching * len(client.data) <= PARTS_BYTES_MAX
@@ -280,6 +284,7 @@ class Transactions:
             self.forwarding.hang_up(client)  # the master forgets them with the stream
         queue.watch_stream = 0
         queue.drop_recalled()
+        queue.drop_late()  # of an EXEC that is refused
 
     def add_recalled(self, client: Client) -> bool:
         """Add the tests that came back from earlier masters to a transaction; return whether it has all its tests."""
@@ -289,7 +294,8 @@ class Transactions:
         _, _, arg, [(_, parts)] = op_decode(client.data, 0)
         counts, count = [*op_counts(arg)], queue.recalled_count
         counts[0] += count
-        if _refusal(client, sum(counts), len(queue.recalled) + len(parts), op_keys(client.data) + count):
+        lacks_level = sum(counts) > PARTS_MAX and self.log.level_served() < LEVEL_MANY_PARTS  # that stage is past
+        if lacks_level or _refusal(client, sum(counts), len(queue.recalled) + len(parts), op_keys(client.data) + count):
             queue.watch_stream = RECALLED  # which names no stream, so the transaction fails
             return False
         numbers = client.data[op_size(client.data, 0) :]

@@ -137,7 +137,7 @@ class ConnectionCommands:
         client.switches = "U" if "U" in client.switches else ""  # a Unix socket stays one
         set_monitor(self._hub, self._tools, client, is_on=False)
         self._hub.reset(client.conn)
-        self._tools.end_transaction(client.conn, is_executed=False)
+        self._tools.monitors.end_transaction(client.conn, is_executed=False)
         self._access.log_in(client)
         self._clients.update_core(client)
         self._replica.select_client(client.conn, 0)

@@ -106,15 +106,10 @@ class ToolCommands:
         if mode is None:
             raise CommandError("ERR CLIENT PAUSE mode must be WRITE or ALL")
         ms = parse_timeout_ms(request.args[2], self._runtime.wall_ms())
-        if request.in_transaction:
-            self._tools.pause.queue(request.client.conn, mode, ms)
-        else:
-            self._tools.pause.begin(mode, ms)
+        self._tools.pause.begin(mode, ms)
         return OK
 
     def client_unpause(self, request: Request) -> object:
-        # The same transaction may have queued a pause.
-        self._tools.pause.end_transaction(request.client.conn, is_executed=False)
         self._tools.pause.end()
         return OK
 

@@ -1,7 +1,6 @@
 """CLIENT PAUSE: when it begins and ends. The core postpones the requests."""
 
 from collections.abc import Callable
-from contextlib import suppress
 
 from ...host.runtime import Runtime, Timer
 from ...interfaces import ReplicaDriver
@@ -20,7 +19,6 @@ class ClientPause:
         self.mode = PAUSE_NONE
         self._ends_at = 0.0
         self._timer: Timer | None = None
-        self._queued: dict[int, tuple[int, int]] = {}  # by connection: mode and ms of a pause that begins at its EXEC
 
     def begin(self, mode: int, ms: int) -> None:
         """Begin a pause. As in Redis, a pause under way only becomes stricter and longer."""
@@ -35,20 +33,6 @@ class ClientPause:
         """End the pause, if there is one."""
         self._cancel()
         self._set(PAUSE_NONE)
-
-    def queue(self, conn: int, mode: int, ms: int) -> None:
-        """Begin a pause when the connection's transaction is executed, which it would otherwise hold up."""
-        before = self._queued.get(conn, (mode, ms))
-        self._queued[conn] = max(mode, before[0]), max(ms, before[1])
-        self._replica.tap_client(conn, True)
-
-    def end_transaction(self, conn: int, is_executed: bool) -> None:
-        """Begin or drop the pause that the transaction of a connection has queued."""
-        if (queued := self._queued.pop(conn, None)) is not None:
-            with suppress(KeyError):  # the connection is gone
-                self._replica.tap_client(conn, False)
-            if is_executed:
-                self.begin(*queued)
 
     def postponed(self) -> list[int]:
         """Return the connections that wait for the end of the pause."""

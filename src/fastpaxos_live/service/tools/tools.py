@@ -98,13 +98,8 @@ class Tools:
         if conn in self.monitors.conns:
             self.set_monitor(conn, False)
         self.drain()
-        self.end_transaction(conn, is_executed=False)
+        self.monitors.end_transaction(conn, is_executed=False)
         self._begun.pop(conn, None)
-
-    def end_transaction(self, conn: int, is_executed: bool) -> None:
-        """Carry out or drop what the transaction of a connection has queued for the tools."""
-        self.monitors.end_transaction(conn, is_executed)
-        self.pause.end_transaction(conn, is_executed)
 
     # --- requests that the core answers
     def drain(self) -> None:
@@ -132,7 +127,7 @@ class Tools:
         conn, peer, database, in_multi, error, args = request
         name = args[0].lower().decode()
         if not peer and not in_multi:
-            self.end_transaction(conn, is_executed=name == "exec" and not error)
+            self.monitors.end_transaction(conn, is_executed=name == "exec" and not error)
         if not self.monitors.conns:
             return
         if name == "exec":

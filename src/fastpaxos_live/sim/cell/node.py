@@ -561,6 +561,7 @@ class Node:
             patience_us=plan.patience_us * percent // 100, election_us=plan.election_us,
             window=own.window, batch_bytes=own.batch_bytes, value_bytes_max=plan.value_bytes_max,
             wait_master_us=plan.wait_master_us, write_timeout_us=own.write_timeout_us, redirect=own.redirect,
+            wait_majority_us=max(plan.wait_master_us, own.write_timeout_us // 2),
             quorum_reads=plan.quorum_reads, memory_bytes_max=plan.memory_bytes_max, work_max=plan.work_max,
             eviction=plan.eviction, relief_bytes=plan.relief_bytes,
             sub_leases=plan.sub_leases and Random(f"{world.seed} reads {self.id} {self.boots}").random() < 0.9,
