@@ -656,7 +656,12 @@ cdef class Replica(LogInterface):
 
     def skip_messages(self):
         if replica_serving(&self.state):
-            pushes_skip(&self.state)
+            messages_skip(&self.state)
+
+    def message_state(self):
+        cdef const Receipts *r = &self.state.messages.receipts
+        cdef Serial last = self.state.messages.arrivals.last_relay
+        return interfaces.MessageState(r.awaited, r.confirmed, last.epoch, last.number)
 
     def newest(self) -> int:
         return log_newest(&self.state.log) or self.state.opened

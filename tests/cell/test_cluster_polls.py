@@ -93,3 +93,36 @@ def test_a_change_of_master_closes_subscribers_only_if_they_miss_a_message(tmp_p
             client.publish("news", "lost")
         other.kill(master)
         wait_until(lambda: not any(other.info(i)["pubsub_clients"] for i in {*other.ids} - {master}), "their end")
+
+
+@pytest.mark.long
+def test_a_message_that_dies_with_its_master_closes_the_subscribers_of_other_cells(tmp_path):
+    with cluster(tmp_path, 2, replicas=3, lease={"election_timeout_ms": 5000}) as (one, other), subscribers(other):
+        with one.client(one.master()) as client, other.client(1).pubsub() as far:
+            far.subscribe("news")
+            far.get_message(timeout=WAIT_S)
+            wait_until(lambda: client.publish("news", "first") + 1 and far.get_message(timeout=0.1), "the polls")
+            other.pause(master := other.master())
+            for _ in range(3):  # a poll that is under way does not take all
+                client.publish("news", bytes(5 << 20))
+            one.kill(one.master())
+            other.resume(master)
+            wait_until(lambda: not any(other.info(i)["pubsub_clients"] for i in other.ids), "their end")
+
+
+@pytest.mark.long
+def test_the_hand_overs_of_a_cell_cost_other_cells_no_message(tmp_path):
+    with cluster(tmp_path, 2, replicas=3) as (one, other), other.client(2).pubsub() as far:
+        far.subscribe("news")
+        far.get_message(timeout=WAIT_S)
+        with one.client(1) as client:
+            wait_until(lambda: client.publish("news", "") + 1 and far.get_message(timeout=1), "the polls")
+        ids = other.client(2).client_list(_type="pubsub")
+        for n in range(4):
+            with one.client(master := one.master()) as client, client.pipeline(transaction=False) as burst:
+                for _ in range(1000):
+                    burst.publish("news", n)
+                burst.execute_command("FAILOVER").execute()
+            assert [int(far.get_message(timeout=WAIT_S)["data"]) for _ in range(1000)] == [n] * 1000
+            wait_until(lambda master=master: one.master() != master, "the hand-over")
+        assert [line["id"] for line in other.client(2).client_list(_type="pubsub")] == [line["id"] for line in ids]

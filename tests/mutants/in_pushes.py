@@ -2,6 +2,9 @@
 
 from fastpaxos_live.mutants.core_mutant import Mutant
 
+ARRIVALS, MESSAGES, RECEIPTS = (f"reference/replica/{name}" for name in ("arrivals", "messages", "receipts"))
+SERIALS = "reference/log/serials"
+
 
 def _in(name: str, module: str, old: str, new: str) -> Mutant:
     return Mutant(name, module, old, new, "pushes")
@@ -37,14 +40,63 @@ MUTANTS = (
         "        entered = self._enter(client, batch, bounds.reply_bytes)[:size]\n"
         "        batch.body += entered.replace(b'news', b'gone') if early else entered\n"),
     _in(
-        "each replica publishes the messages of a transaction", "reference/replica/batch",
-        "publish, dbs.publish = dbs.publish, None", "publish = dbs.publish"),
+        "a logged message comes from its frame and from its entry", ARRIVALS,
+        "while self._logged and self._logged[0][0] <= frame.logged:", "while False:"),
     _in(
         "a subscription begins before it is confirmed", "host/pushes/channels",
         "                own[name] = None\n",
         "                own[name] = None\n"
         "                self.receivers[kind].setdefault(name, {})[listener] = None\n"),
     _in(
-        "a gap in the messages closes no subscriber", "reference/replica/pushes",
-        "if self._shows_gap(frame):", "if False:"),
+        "a gap in the messages closes no subscriber", ARRIVALS, "if self._shows_gap(frame):", "if False:"),
+    _in(
+        "PUBLISH waits for no receipts", MESSAGES, "return client.awaited_serial <= self.receipts.confirmed",
+        "return True"),
+    _in(
+        "a PUBLISH behind a write waits for no receipts", "reference/replica/replies",
+        "if hold or client.awaited_serial > self.messages.serial:", "if hold:"),
+    _in(
+        "a new master knows only its own last message", SERIALS, "return max(records)[:2] if",
+        "return self.peers[members.me].serial[:2] if"),
+    _in("the end of an epoch closes no subscriber", ARRIVALS, "self.pushes.lose(spec.LOST_WITH_MASTER)", "pass"),
+    _in("the end of an epoch closes all subscribers", ARRIVALS, "if has_frames and not", "if False and not"),
+    _in(
+        "a logged message dies with its master", ARRIVALS, "self.pushes.note_message(channel, message, flags)", "pass"),
+    _in(
+        "an entry keeps a message that a frame has brought", ARRIVALS, "if instance <= self._sent_until or ", "if "),
+    _in("one receipt is enough", RECEIPTS, "[self.log.quorum() - 1]", "[1]"),
+    _in("a receipt counts whatever its sender has promised", RECEIPTS, "frame.sent == self.number and ", ""),
+    _in("the receipt of a learner counts", RECEIPTS, " and self.log.counts_vote(peer, frame.incarnation)", ""),
+    _in(
+        "a receipt does not wait for its promise to be durable", SERIALS,
+        "return self.promised if self.group <= self.disk.durable_group else 0", "return self.promised"),
+    _in(
+        "a restarted replica counts as one that has confirmed nothing", SERIALS,
+        "applied >= max(members.instance, 1) for", "True for"),
+    _in(
+        "an earlier master tells a restarted replica what it has forgotten", SERIALS,
+        "if any(own.serial) or number >= self.acceptor.promised:", "if True:"),
+    _in("new voters know what the old ones have confirmed", SERIALS, "max(members.instance, 1)", "1"),
+    _in(
+        "a frame overtakes the entries of the epoch before", ARRIVALS,
+        "self.newest[0]) and self._is_wanted():", "self.newest[0]) and False:"),
+    _in("a part of an entry's messages counts as all", ARRIVALS, " and not self._is_split", ""),
+    _in(
+        "logged messages that did not fit are forgotten", ARRIVALS, " and self._dropped_until <= self._sent_until", ""),
+    _in("a late message closes the subscribers of a later epoch", ARRIVALS, " and not frame.head.sent\n", "\n"),
+    _in(
+        "a hand-over does not wait for the messages to a slow follower", MESSAGES,
+        " and self.receipts.is_taken_by_all(self._read_serial)", ""),
+    _in(
+        "a receipt confirms a read that came after its frame", MESSAGES,
+        "client.reads_before_frame = client.awaited_serial > self.serial", "client.reads_before_frame = True"),
+    _in(
+        "a deposed master executes the PUBLISH behind a write", "reference/replica/batch",
+        " or op_has(data, PUBLISHES)", ""),
+    _in(
+        "a request that has timed out publishes nothing", MESSAGES,
+        "self._add(channel, message, flags, is_logged=True)", "pass"),
+    _in(
+        "a long step says that it has run before it has", "reference/replica/long_steps",
+        "ANNOUNCED, self._clock.now, False", "ANNOUNCED, self._clock.now, True"),
 )

@@ -6,6 +6,7 @@ from unittest.mock import patch
 
 import pytest
 from tests.cell import test_cluster_identity as identity
+from tests.cell import test_cluster_polls as polls
 from tests.cell import test_failover as failover
 from tests.cell import test_scrub as scrub
 from tests.cell import test_settings as settings
@@ -191,7 +192,7 @@ MISTAKES = {
     "a read behind a write in flight needs no lease": (
         BATCH, "hold=kind == LATE_READ_HOOK", "hold=False", lambda core: LATE_READ(core, "late acknowledgements")),
     "a deposed master answers the read behind its write": (
-        BATCH, "elif kind == LATE_READ_HOOK and not self.log.serving():",
+        BATCH, "elif not self.log.serving() and (kind == LATE_READ_HOOK or op_has(data, PUBLISHES)):",
         "elif not self.log.serving() and (kind := READ_HOOK) is None:",
         lambda core: LATE_READ(core, "the next master")),
     "a master that is elected again goes on with old streams": (
@@ -271,6 +272,9 @@ IN_PROGRAMS = {
     "only the repaired cells raise their versions": (
         "host/cluster/repair", ", least_stamp=stamp, epoch=epoch))", "))",
         identity.test_the_other_cells_get_ahead_of_the_versions_of_a_lost_one),
+    "a new master does not ask what another cell has got of its predecessor": (
+        "host/cluster/polls", "and (poll.epoch, poll.serial) < self._inherited", "and False",
+        polls.test_a_message_that_dies_with_its_master_closes_the_subscribers_of_other_cells),
     "a snapshot heals the log without a record of its new beginning": (
         "host/snapshot_files", "await self._begin_after(handles[kept[-1]], self._undo.keep)", "pass",
         lambda folder: scrub.test_two_damaged_logs_do_not_stop_the_cell(folder, "cython")),

@@ -93,11 +93,26 @@ def test_late_messages_of_an_earlier_master_are_dropped(cell: Talking) -> None:
     assert cell.ask("other", "PUBLISH c 1") == b":1\r\n"
     cell.cut |= {(old, peer, 0) for peer in (cell.follower, cell.other)}
     cell.idle(200)
-    assert cell.ask("other", "PUBLISH c 2") == b":1\r\n"
-    assert cell.heard("follower") == message(b"c", b"2")
+    assert cell.ask("other", "PUBLISH c 2") == b":0\r\n"
+    assert cell.heard("follower") == b"" and cell.is_closed("follower")
+    cell.ask("at follower", "SUBSCRIBE c")
     cell.stuck.clear()
     cell.idle()
-    assert cell.heard("follower") == b"" and cell.is_closed("follower")
+    assert cell.heard("at follower") == b"" and not cell.is_closed("at follower")
+
+
+@pytest.mark.parametrize("requests", [
+    "SUBSCRIBE +switch-master +sdown", "PSUBSCRIBE __key*__:* __keyspace@0__:*", "SUBSCRIBE __redis__:invalidate",
+    "HELLO 3; CLIENT TRACKING ON; GET k",
+])  # fmt: skip
+def test_lost_messages_do_not_concern_those_who_hear_only_their_replica(cell: Talking, requests: str) -> None:
+    cell.ask("follower", requests)
+    cell.ask("at follower", "SUBSCRIBE +switch-master c")
+    cell.cut.add((cell.serving, cell.follower, 1))
+    cell.ask("master", "PUBLISH c 1")
+    cell.cut.clear()
+    cell.idle(30)
+    assert cell.is_closed("at follower") and not cell.is_closed("follower") and cell.heard("follower") == b""
 
 
 @pytest.mark.parametrize("later", ["", "PUBLISH other 2"])
@@ -373,13 +388,13 @@ def test_lost_changes_close_subscribers_only_if_they_are_events(events: str) -> 
 def test_lost_messages_close_subscribers(cell: Talking, monkeypatch: pytest.MonkeyPatch) -> None:
     cell.ask("master", "SUBSCRIBE c")
     cell.ask("at master", "HELLO 3; CLIENT TRACKING ON")
-    cell.down |= {cell.follower, cell.other}  # only to save copying; the lease outlasts this
+    cell.down.add(cell.other)  # only to save copying
     id, conn = cell.places["at master"]
     with monkeypatch.context() as patch:
         patch.setattr(cell.hub(id), "poll", lambda: None)  # a driver that does not keep up
         for _ in range((NOTICES_BYTES_MAX >> 19) + 1):
             cell[id].feed_client(conn, request(b"PUBLISH", b"other", bytes(1 << 19)))
-            cell.step(1)
+            cell.run(3)
     cell.step()
     assert cell.is_closed("master") and ALL_INVALID in cell.heard("at master")
 

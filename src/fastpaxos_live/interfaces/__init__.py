@@ -4,7 +4,7 @@ In one turn, a driver (the edge or the simulator) calls `clock`, any number of f
 never calls the driver. Everything is single-threaded.
 """
 
-from .cluster import CellClock, ClusterState, ReplicaCluster, SnapshotStep
+from .cluster import CellClock, ClusterState, MessageState, ReplicaCluster, SnapshotStep
 from .config import Config
 from .log import (
     Channel,
@@ -60,8 +60,8 @@ __all__ = [
     "Audited", "Backlog", "Buffers", "COMPLAINTS", "CROWDED", "Call", "CellClock", "Change", "ChangesQuery", "Channel",
     "Checks", "ChosenEntry", "ClientInfo", "ClusterState", "Complaint", "Config", "Counts", "DEFERRED", "DatabaseSize",
     "Denial", "DiskRead", "DiskWrite", "Divergence", "Effort", "FORWARDED", "Follower", "HTTP", "HandOverState",
-    "Levels", "LogInterface", "LogMember", "Memory", "MemoryFault", "Message", "Notice", "PeerDisk", "PeerState",
-    "Progress", "Replica", "ReplicaDriver", "ReplicaTesting", "ReplicaTools", "SnapshotFrame", "SnapshotHandle",
-    "SnapshotStep", "Status", "StoreWork", "TAPPED", "TLS", "Tapped", "Timed", "Transition", "UNTAKEN", "Waiting",
-    "ReplicaCluster",
+    "Levels", "LogInterface", "LogMember", "Memory", "MemoryFault", "Message", "MessageState", "Notice", "PeerDisk",
+    "PeerState", "Progress", "Replica", "ReplicaCluster", "ReplicaDriver", "ReplicaTesting", "ReplicaTools",
+    "SnapshotFrame", "SnapshotHandle", "SnapshotStep", "Status", "StoreWork", "TAPPED", "TLS", "Tapped", "Timed",
+    "Transition", "UNTAKEN", "Waiting",
 ]  # fmt: skip

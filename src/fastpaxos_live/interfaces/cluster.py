@@ -27,6 +27,15 @@ class ClusterState(NamedTuple):
     is_following: bool  # a running Redis, so its log time stands still
 
 
+class MessageState(NamedTuple):
+    """What a master knows of its cell's messages. Below level 8 all is 0."""
+
+    awaited: int  # the serial number of its last frame that needs receipts
+    confirmed: int  # that of the last one that has them
+    last_epoch: int  # the last earlier epoch that had messages for other cells, or may have had some
+    last_count: int  # how many; INSTANCE_MAX: that is unknown
+
+
 class CellClock(NamedTuple):
     """The master's clock as a replica has it. It reads `base_ms` at `base_us` since boot."""
 
@@ -94,3 +103,5 @@ class ReplicaCluster(Protocol):
 
     def skip_messages(self) -> None:
         """As master, let all replicas close their subscribers, since messages of another cell were lost."""
+
+    def message_state(self) -> MessageState: ...

@@ -33,7 +33,7 @@ PREVOTE = 6
 """number"""
 PREVOTE_REPLY = 7
 """number, flags 1 = would promise, commit, extra = promised, sent = after a no, the time (us) until it may be a yes, 0:
-unknown. From level 8 on payload = as in PROMISE"""
+unknown. From level 8 on payload = the u16 of a PROMISE after a crash"""
 PROPOSE = 8
 """number, flags 1 = wait, and do not answer: a long ENTRY is arriving"""
 ENTRY = 9
@@ -41,13 +41,15 @@ ENTRY = 9
 PROMISE = 10
 """number, commit, instance = highest accepted, extra = wall clock ms, sent = as extra in ACK. Entries
 commit+1..instance go before it. From level 8 on, after a crash of the sender's machine, payload = a u16 with a bit for
-each id that may have entries which it has lost"""
+each id that may have entries which it has lost. If the sender has had a PUBLISHED with a PublishedRecord since its start,
+payload = that u16, perhaps 0, and a SerialRecord"""
 REJECT = 11
 """number (refused), extra = promised"""
 RELEASE = 27
 """number of a reign that is over, commit, extra = the successor, which passes the frame on"""
 BUSY = 42
-"""number, sent = how long (us) the master or its followers may be silent for a long step, 0: it has ended"""
+"""number, sent = how long (us) the master or its followers may be silent for a long step, 0: it has ended. From
+level 8 on flags 1 = its request has run"""
 GONE = 43
 """number of a reign whose process has died, extra = how long (us) a sub-lease of it may still last"""
 REJOIN = 22
@@ -93,7 +95,12 @@ answered, payload = a MultiOp of these tests, or nothing if they are too long"""
 PUBLISHED = 40
 """number = the epoch of the master that publishes them, instance = counts these frames, payload = operations that
 publish. The count begins at 1 in each epoch, extra = the revision of the master's
-users, and a frame without payload repeats the last count"""
+users, and a frame without operations repeats the last count. From level 8 on sent = the master's sequence number,
+commit = its last instance applied, flags 1 = the next frame may go on with the same entry, and a PublishedRecord ends
+the payload"""
+RECEIPT = 48
+"""from level 8 on: number and instance = the epoch and `awaited` of a PUBLISHED, sent = the number that the sender has
+durably promised, 0: none"""
 AUDIENCE = 41
 """instance = names a report of the sender's subscriptions, extra = the number of this part of it, sent
 = 0 a part, 1 it was taken, 2 begin again; payload = counts by channel or pattern, as a MessagePack array"""
@@ -143,7 +150,8 @@ CHANNELS = {
     "0": {ACCEPT, ACK, HEARTBEAT, HEARTBEAT_ACK, NACK, PREVOTE, PREVOTE_REPLY, PROPOSE, ENTRY, PROMISE, REJECT, RELEASE,
           REJOIN, ENLIST, ENLISTED, BORROW, LEND, BUSY, GONE},
     "1": {FETCH, LEARN, FETCHED, SNAPSHOT_FETCH, SNAPSHOT_PART, SNAPSHOT_TURN, COMPARE, STREAM_DATA, STREAM_REPLIES,
-          STREAM_RESET, STREAM_WINDOW, STREAM_WATCHES, PUBLISHED, AUDIENCE, PAUSE, FACTS, CLIENT_CONTROL},
+          STREAM_RESET, STREAM_WINDOW, STREAM_WATCHES, PUBLISHED, RECEIPT, AUDIENCE, PAUSE, FACTS,
+          CLIENT_CONTROL},
     "both": {HELLO, CHALLENGE, PROOF, TOKEN},
     "disk": {PROMISED},
 }
@@ -166,7 +174,7 @@ WITH_VALUE = {ACCEPT, LEARN, ENTRY}
 WITH_NUMBER = {PREVOTE_REPLY, REJECT, ENTRY}
 """Types with a second number, in `extra`."""
 WITH_PARTNERS = {PREVOTE_REPLY, PROMISE}
-"""Types whose payload, if they have one, is a set of replicas."""
+"""Types whose payload, if they have one, begins with a set of replicas."""
 WITH_LEASE = {ACCEPT, HEARTBEAT, LEND, GONE}
 """Types with a lease, in `extra`."""
 
@@ -210,7 +218,8 @@ OPERATIONS = 0
 """operations"""
 EPOCH = 1
 """epoch (payload: u64 number of the master that opens, then u64 FEATURES; values of earlier versions lack them. From
-level 6 on a u64 follows if the master's clock may lag: by at most that many ms)"""
+level 6 on a u64 follows if the master's clock may lag: by at most that many ms. From level 8 on that u64,
+perhaps 0, may precede the u64 epoch and count of a PUBLISHED that no confirmed message came after)"""
 NOOP = 2
 """no-op"""
 MEMBERS = 3
@@ -287,6 +296,8 @@ FOUNDING_BYTES = 8
 HASH_RECORD_BYTES = 16
 HORIZON_BYTES = 8
 PARTNERS_BYTES = 2
+SERIAL_RECORD_BYTES = 24
+PUBLISHED_RECORD_BYTES = 24
 HASH_KNOWN = 1 << 32
 SNAPSHOT_BYTES = 80
 CHUNK_BYTES = 24
@@ -387,7 +398,8 @@ class ValueHead:
     """of operations; for kind 3 the level from then on, 0: level 1, plus 65536 if the members are managed"""
     kind: u16
     """0 operations, 1 epoch (payload: u64 number of the master that opens, u64 features, and from level 6 on, if its
-    clock may lag, the u64 bound of that in ms), 2 no-op, 3 members (payload:
+    clock may lag, the u64 bound of that in ms; from level 8 on perhaps that and two u64 for the last
+    message), 2 no-op, 3 members (payload:
     a MemberRecord for each replica; from level 3 on then the u64 founding of the cell)"""
     hash: u16
     """of the checksum: 0 XXH64, 1 XXH3 with 64 bits (only for operations, from level 2 on)"""
@@ -451,7 +463,29 @@ class MarkRecord:
     """offset of its first operation in the value"""
     writes: u32
     """that many requests follow each other, with one operation each; 0: it is a script, and the value of the item is
-    its reply, or empty if that is too long or the script has published"""
+    its reply, or empty if that is too long or, below level 8, the script has published"""
+
+
+class PublishedRecord:
+    """What ends a PUBLISHED. All of it is about the frames of that epoch up to this one."""
+
+    awaited: u64
+    """the count of the last one with a message that is in no log entry, 0: none"""
+    logged: u64
+    """they have all messages of the entries up to this instance"""
+    relays: u64
+    """how many of their messages the other cells of a cluster want"""
+
+
+class SerialRecord:
+    """The newest PUBLISHED that a replica has had, within a PROMISE."""
+
+    epoch: u64
+    """of that frame"""
+    awaited: u64
+    """as in its PublishedRecord"""
+    applied: u64
+    """its master's last instance applied"""
 
 
 class GroupHead:

@@ -89,3 +89,7 @@ LEVEL_UNDECLARED = 8
 """the master tells a tracked connection's replica which keys its scripts have read without declaring them"""
 LEVEL_MANY_PARTS = 8
 """a MultiOp may have more than PARTS_MAX parts, so that only its bytes and keys limit a transaction"""
+LEVEL_RECEIPTS = 8
+"""PUBLISH waits for receipts, promises and epochs name the last message, and marks answer writes that publish"""
+LEVEL_RUNS = 8
+"""BUSY says whether the request of a long step has run"""

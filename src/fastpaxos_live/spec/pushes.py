@@ -30,6 +30,7 @@ LOST_IN_QUEUE = 0  # the driver took them too late
 LOST_ON_THE_WAY = 1  # messages did not get here from the master, or not in time
 LOST_BEHIND = 2  # this replica is stranded
 LOST_BETWEEN_CELLS = 3  # messages did not get here from another cell of the cluster
+LOST_WITH_MASTER = 4  # the last master may have confirmed messages that did not get here
 
 NOBODY_ID = 0x7FFFFFFF  # in place of a connection
 NOTICES_MAX = 2048  # in one drain: a few milliseconds of Python
@@ -39,7 +40,8 @@ NOTICE_BYTES = 24  # counted for each, besides its key and data
 # late, since one message may go to thousands. One that has kept up is spared until they exceed it by a quarter.
 PUSH_BYTES_LONG = 128 << 10
 MESSAGES_BYTES = 256 << 10  # after which a frame of messages ends
-HELD_BYTES_MAX = 32 << 20  # of messages that wait for a table of users; with more, all are lost
+HELD_BYTES_MAX = 32 << 20  # of messages that wait for a table of users, for their epoch, or for its end: of each kind
+RELAY_US = 50_000  # for which a hand-over lets the other cells fetch the last message
 REMIND_US = 250_000  # between two frames that repeat the last count of messages
 SUBSCRIPTIONS_MAX = 64 << 10  # of one connection
 SUBSCRIBE_ARGUMENTS_MAX = SUBSCRIPTIONS_MAX + 2  # of one request: libraries renew all at once, or ask PUBSUB NUMSUB

@@ -8,6 +8,7 @@ from fastpaxos_live.codec.frames import frame_encode
 from fastpaxos_live.reference.log.disk import STALL_LEASES, STALL_US_MIN
 from fastpaxos_live.scripts.lua import payload
 from fastpaxos_live.spec.formats import ACCEPT, BUSY, PREVOTE, PREVOTE_REPLY, PROPOSE, STREAM_REPLIES
+from fastpaxos_live.spec.levels import LEVEL_MAX
 from fastpaxos_live.testing import request
 
 BUSY_US = 4 * LEASE_US  # longer than a follower, and the master itself, wait for each other
@@ -403,3 +404,14 @@ def test_a_request_whose_long_step_ended_its_master_is_not_sent_again(core):
     cell.until(lambda: cell.replies[origin] and cell.replies[other])
     assert cell.replies[origin].startswith(b"-TRYAGAIN") and cell.replies[other] == b"+OK\r\n"
     assert not count(cell, origin) and not count(cell, other)
+
+
+def test_a_request_whose_long_step_has_run_is_sent_again_if_its_entry_is_lost(core):
+    cell = start(core, level_stored=LEVEL_MAX)
+    origin = cell.place("follower")
+    cell.lose = {ACCEPT}
+    master = begin(cell, origin)
+    cell.stop(master)
+    cell.lose = set()
+    cell.until(lambda: cell.replies[origin])
+    assert cell.replies[origin] == b":300\r\n"

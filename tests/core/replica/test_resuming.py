@@ -115,12 +115,21 @@ def test_a_refused_write_is_not_done_after_a_later_one(cell):
 @pytest.mark.parametrize("requests, known", [
     ((b"INCR n", b"PUBLISH news 1", b"INCR n"), b":1\r\n"),
     ((b"PUBLISH news 1",), b""),
-    ((b"MULTI", b"INCR n", b"PUBLISH news 1", b"EXEC"), b"+OK\r\n+QUEUED\r\n+QUEUED\r\n"),
-    ((b"EVAL \"return redis.call('publish', 'news', 1)\" 0",), b""),
+    ((b"MULTI", b"GET n", b"PUBLISH news 1", b"EXEC"), b"+OK\r\n+QUEUED\r\n+QUEUED\r\n"),
     ((b"EVAL \"redis.call('incr', 'n'); return string.rep('x', %d)\" 0" % LOGGED_REPLY_BYTES_MAX,), b""),
 ])  # fmt: skip
 def test_what_the_log_does_not_show_stays_unknown(core, requests, known):
     cell = Failover(core).begin()
+    cell.send("applied", *requests)
+    assert cell.fail_over().startswith(known + UNKNOWN) and cell.is_closed()
+
+
+@pytest.mark.parametrize("requests, known", [
+    ((b"MULTI", b"INCR n", b"PUBLISH news 1", b"EXEC"), b"+OK\r\n+QUEUED\r\n+QUEUED\r\n"),
+    ((b"EVAL \"return redis.call('publish', 'news', 1)\" 0",), b""),
+])  # fmt: skip
+def test_at_level_7_a_logged_message_may_be_lost_so_its_request_stays_unknown(core, requests, known):
+    cell = Failover(core, level_max=7).begin()
     cell.send("applied", *requests)
     assert cell.fail_over().startswith(known + UNKNOWN) and cell.is_closed()
 

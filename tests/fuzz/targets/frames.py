@@ -36,6 +36,7 @@ from fastpaxos_live.spec.formats import (
     PROMISE,
     PROPOSE,
     PUBLISHED,
+    RECEIPT,
     REJECT,
     RELEASE,
     SNAPSHOT_FETCH,
@@ -110,7 +111,10 @@ def conversations() -> list[bytes]:
     part = frame(SNAPSHOT_PART, instance=1, sent=100, payload=b"a part")
     entry = frame(ENTRY, number=OWN, instance=1, extra=OTHER, payload=VALUES[0])
     proposed = frame(PROPOSE, number=OTHER)
-    published = frame(PUBLISHED, number=1, instance=1, payload=op_encode(OP_PUBLISH, 0, 0, [(b"channel", b"message")]))
+    message, record = op_encode(OP_PUBLISH, 0, 0, [(b"channel", b"message")]), (2).to_bytes(24, "little")
+    published = frame(PUBLISHED, number=1, instance=1, payload=message)
+    published += frame(PUBLISHED, number=1, instance=2, sent=OTHER, commit=1, payload=message + record)
+    published += frame(RECEIPT, number=1, instance=1, sent=OWN)
     return [*singles, forward, replies, part, entry, proposed + b"".join(accepts), b"".join(learns), *accepts[:2],
             learns[0], singles[0] + proposed + accepts[0] + singles[2] + singles[9], published]  # fmt: skip
 

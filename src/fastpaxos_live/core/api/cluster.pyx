@@ -53,5 +53,5 @@ cdef void cluster_publish(ReplicaState *replica, bytes channel, bytes message):
     if replica_serving(replica):
         memset(&op, 0, sizeof(op))
         db_op_add(&op, OP_PUBLISH, PUBLISH_RELAYED, 0, channel, len(channel), message, len(message))
-        pushes_publish(replica, op.data)
+        messages_publish(replica, op.data)
         buf_free(&op)

@@ -278,7 +278,7 @@ cdef void replica_peer_close(ReplicaState *replica, uint32_t peer, uint32_t chan
     log_close(&replica.log, peer, channel)
     if channel != 1:
         return
-    replica.pushes.remind_at = 0   # before clients subscribe there, if it opens now
+    replica.messages.remind_at = 0   # before clients subscribe there, if it opens now
     for i in range(replica.forwarded[peer].capacity):
         c = replica.forwarded[peer].items[i]
         if c != NULL:

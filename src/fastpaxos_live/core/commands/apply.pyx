@@ -4,12 +4,13 @@ cdef enum:
     EPOCH_BYTES = 8           # of a payload with the number only
     EPOCH_BYTES_MAX = 16      # of a payload with features
     EPOCH_BYTES_LAGGING = 24  # of a payload that also has the bound of a lag
+    EPOCH_BYTES_SERIAL = 40   # of a payload that also names the last message
 
 
 # Validation, once, when a log entry arrives from a peer. Applying it checks nothing more.
 cdef inline bint db_epoch_is_sound(const char *payload, size_t size) noexcept nogil:
     # A program must not ignore a feature that it does not know.
-    cdef bint has_lag = size == EPOCH_BYTES_LAGGING and xx_u64(payload + EPOCH_BYTES_MAX) < FAR_MS
+    cdef bint has_lag = size in (EPOCH_BYTES_LAGGING, EPOCH_BYTES_SERIAL) and xx_u64(payload + EPOCH_BYTES_MAX) < FAR_MS
     return size == EPOCH_BYTES or (
         (size == EPOCH_BYTES_MAX or has_lag) and not xx_u64(payload + EPOCH_BYTES) & ~<uint64_t>FEATURES)
 

@@ -19,6 +19,7 @@ include "divergence.pyx"  # comparison of log hashes
 include "lag.pyx"         # how far this replica lags behind its master
 include "catchup.pyx"     # fetching and serving chosen entries
 include "sub_leases.pyx"  # their durations and horizons
+include "serials.pyx"     # what promises say about published messages
 include "questions.pyx"   # what the machines ask their host
 include "events.pyx"      # runs the machines; sends; applies
 include "handover.pyx"    # pauses requests for a change of master

@@ -96,6 +96,8 @@ cdef bint arrival_is_valid(Log *log, uint32_t peer, const Head *h, const char *d
         return False
     if type == LEND and h.length - HEADER_BYTES != (HORIZON_BYTES if h.extra else 0):
         return False
+    if type == PROMISE and h.length == HEADER_BYTES + PARTNERS_BYTES + SERIAL_RECORD_BYTES:
+        return True
     if not WITH_VALUE[type]:
         return not WITH_PARTNERS[type] or h.length == HEADER_BYTES or h.length == HEADER_BYTES + PARTNERS_BYTES
     return (
@@ -197,6 +199,8 @@ cdef inline int arrival_step(Log *log, uint32_t peer, const Head *h, const char 
     cdef EventSource source = arrival_source(h, data)
     if WITH_PARTNERS[h.type] and source.size:
         memcpy(&m.partners, source.value, PARTNERS_BYTES)
+    elif h.type == BUSY and h.number >= log.machines.acceptor.promised:
+        log.has_heard_run = h.flags != 0
     return paxos_step(log, &m, &source)
 
 

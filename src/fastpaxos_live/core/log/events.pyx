@@ -78,6 +78,10 @@ cdef void paxos_note_row(Log *log, int row, const Message *m, const EventSource 
     elif row == ROW_COORDINATOR_PROMISED or row == ROW_COORDINATOR_ELECTED:
         expect(source != NULL, b"a promise must come with a wall clock")
         paxos_note_clock(log, m.sender, source.wall)
+        if m.sender != log.me:
+            log.peers[m.sender].serial = SerialRecord(0, 0, 0)
+            if source.size > PARTNERS_BYTES:
+                memcpy(&log.peers[m.sender].serial, source.value + PARTNERS_BYTES, SERIAL_RECORD_BYTES)
     elif row == ROW_REIGN_BEGIN:
         paxos_open(log)
     elif row == ROW_MEMBERSHIP_RESUME:
@@ -274,6 +278,7 @@ cdef void paxos_send_message(Log *log, uint32_t to, const Message *m) noexcept n
     cdef uint32_t peer
     cdef HashRecord hashes
     cdef uint64_t horizon
+    cdef char vote[PARTNERS_BYTES + SERIAL_RECORD_BYTES]
     cdef const char *payload = <char *>&hashes
     cdef size_t size = 0
     if m.type == M_NACK and not paxos_may_nack(log, m.instance):
@@ -296,6 +301,10 @@ cdef void paxos_send_message(Log *log, uint32_t to, const Message *m) noexcept n
     elif m.type == M_LEND and m.lease:
         h.extra, horizon = m.lease, sub_leases_horizon(log)
         payload, size = <char *>&horizon, HORIZON_BYTES
+    elif m.type == M_PROMISE and serial_is_known(&log.peers[log.me].serial):
+        memcpy(vote, &m.partners, PARTNERS_BYTES)
+        memcpy(&vote[PARTNERS_BYTES], &log.peers[log.me].serial, SERIAL_RECORD_BYTES)
+        payload, size = vote, sizeof(vote)
     elif m.partners:
         payload, size = <char *>&m.partners, PARTNERS_BYTES
     for peer in range(1, log.replicas + 1):
@@ -318,8 +327,10 @@ cdef inline Head paxos_head(Log *log, const Message *m) noexcept nogil:
         h.instance = log.machines.acceptor.chosen if disk_frontier(&log.disk) <= log.disk.durable_group else 0
     elif m.type == M_PROMISE:
         h.instance, h.sent, h.extra = m.high, disk_free_bytes(&log.disk), log.wall
-    elif m.type == M_PREVOTE_REPLY or m.type == M_BUSY:
+    elif m.type == M_PREVOTE_REPLY:
         h.sent = m.wait
+    elif m.type == M_BUSY:
+        h.sent, h.flags = m.wait, log.announces_run
     elif m.type == M_RELEASE:
         h.extra = m.to
     elif m.type == M_GONE:

@@ -173,10 +173,15 @@ cdef bint handover_awaits_any(Log *log) noexcept nogil:
     # Whether a peer may have requests under way. One that was silent for a lease knows no master.
     cdef uint32_t id
     for id in range(1, log.replicas + 1):
-        if id != log.me and log.peers[id].links[1].up and not log.pause.quiet >> id & 1:
-            if log.now < u64_max(log.peers[id].heard_at, log.machines.reign.since) + log.settings.lease_us:
-                return True
+        if id != log.me and log_is_heard(log, id) and not log.pause.quiet >> id & 1:
+            return True
     return False
+
+
+cdef bint log_is_heard(Log *log, uint32_t id) noexcept nogil:
+    # Whether a hand-over waits for this peer. One that was silent for a lease knows no master.
+    cdef uint64_t heard_at = u64_max(log.peers[id].heard_at, log.machines.reign.since)
+    return log.peers[id].links[1].up and log.now < heard_at + log.settings.lease_us
 
 
 cdef bint handover_has_majority(Log *log) noexcept nogil:

@@ -305,7 +305,7 @@ cdef bint log_is_changing(Log *log) noexcept nogil:
     return not members_are_stable(log) or (log_serving(log) and not log_votes_durably(log))
 
 
-cdef uint64_t log_members_instance(Log *log) noexcept nogil:
+cdef inline uint64_t log_members_instance(Log *log) noexcept nogil:
     return log.members.instance
 
 

@@ -48,6 +48,9 @@ cdef struct Log:
     Lag lag                         # behind the master
     HandOverPause pause             # of the mastership
     SubLeases sub_leases            # their horizons
+    Serials serials                 # what promises say about published messages
+    bint announces_run              # the request of its long step has run
+    bint has_heard_run              # the last BUSY of another master said so
     CatchUp catchup                 # this replica catches up from a peer
     FetchServer server              # peers catch up from this replica
     uint64_t dropped[DROP_REASONS]  # frames, by reason (spec/drops.py)
@@ -284,8 +287,8 @@ cdef inline bint log_leads(const Log *log) noexcept nogil:
 
 
 cdef inline bint log_has_unfinished_step(Log *log) noexcept nogil:
-    # Whether the last master that announced a long step has not said that it is over.
-    return election_inherits(&log.machines)
+    # Whether the last master that announced a long step has not said that its request has run.
+    return election_inherits(&log.machines) and not log.has_heard_run
 
 
 cdef inline uint64_t log_excused_until(Log *log) noexcept nogil:
@@ -308,12 +311,12 @@ cdef bint log_is_applied_by_majority(Log *log, uint64_t instance, uint64_t appli
     return done >= log_quorum(log)
 
 
-cdef void log_announce(Log *log, uint64_t wait_us) noexcept nogil:
+cdef void log_announce(Log *log, uint64_t wait_us, bint has_run) noexcept nogil:
     # Tell all replicas that the cell may be silent for that long, because of a long step; 0: it has ended.
     cdef Message m = paxos_event(log, M_ANNOUNCE)
     cdef uint64_t seen_until
     debug_expect(wait_us <= SPAN_US_MAX, b"an announcement must be one that the peers take")
-    m.wait = wait_us
+    m.wait, log.announces_run = wait_us, has_run and log_level(log) >= LEVEL_RUNS
     if log.disk.writing and log.disk.announced_at:   # the step may have kept this replica from seeing the write end
         seen_until = u64_max(log.disk.announced_at, log.disk.writing_since) + log.settings.beat_us
         log.disk.writing_since += log.now - u64_min(log.now, seen_until)
@@ -362,6 +365,15 @@ cdef inline uint64_t log_applied(Log *log) noexcept nogil:
 
 cdef inline uint64_t log_chosen(Log *log) noexcept nogil:
     return log.machines.acceptor.chosen
+
+
+cdef inline uint64_t log_number(Log *log) noexcept nogil:
+    # Return the sequence number of this master.
+    return log.machines.reign.number
+
+
+cdef inline bint log_counts_vote(Log *log, uint32_t id, uint32_t incarnation) noexcept nogil:
+    return members_is_voter(log, id, incarnation)
 
 
 cdef inline uint64_t log_promised(Log *log) noexcept nogil:

@@ -77,6 +77,7 @@ cdef struct Peer:
     # Its promise to this replica.
     bint clock_known             # the promise has arrived, with its wall clock
     int64_t clock_ahead_ms       # how far that clock is ahead of the time since boot here
+    SerialRecord serial          # that came with it; zeroes: none did
     uint64_t repeat_number       # sequence number of the promise that it repeats after a reconnect
     uint64_t repeat_from         # last entry received when the current repetition began
     uint64_t repeat_before       # last entry received when the previous repetition began

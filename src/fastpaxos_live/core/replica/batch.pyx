@@ -235,6 +235,7 @@ cdef void replica_gap_value(void *self, const Buf *before, Buf *value) noexcept 
 cdef void replica_epoch_value(void *self, uint64_t number, Buf *value) noexcept nogil:
     cdef ReplicaState *replica = <ReplicaState *>self
     cdef uint64_t features = FEATURES
+    cdef SerialRecord last = log_last_serial(&replica.log)
     cdef ValueHead v
     memset(&v, 0, sizeof(v))
     v.time_ms = replica_stamp_ms(replica)
@@ -243,7 +244,11 @@ cdef void replica_epoch_value(void *self, uint64_t number, Buf *value) noexcept 
     buf_add(value, &number, sizeof(number))
     buf_add(value, &features, sizeof(features))
     replica.clock.owes_lag, replica.clock.lag_at = replica.clock.lag_ms > 0 and log_level(&replica.log) < LEVEL_LAG, 0
-    if replica.clock.lag_ms and not replica.clock.owes_lag:
+    if last.epoch and log_level(&replica.log) >= LEVEL_RECEIPTS:
+        buf_add(value, &replica.clock.lag_ms, sizeof(replica.clock.lag_ms))
+        buf_add(value, &last.epoch, sizeof(last.epoch))
+        buf_add(value, &last.awaited, sizeof(last.awaited))
+    elif replica.clock.lag_ms and not replica.clock.owes_lag:
         buf_add(value, &replica.clock.lag_ms, sizeof(replica.clock.lag_ms))
     value_seal(value, replica.settings.log.cell_id, &v)
 
@@ -288,14 +293,14 @@ cdef void replica_deliver(void *self, uint64_t instance, const char *value, size
             done = True
         else:
             db_prefetch_begin(&replica.dbs, &ahead, value + at, value + size)
-            replica.dbs.publish = NULL
+            replica.dbs.publish = messages_take_logged
             if replica.resuming.origin:
                 at = <size_t>(marks_apply(replica, &ahead, value, size) - value)
             while at < size:
                 db_run_next(&replica.dbs, &ahead, value + at, replica.time_ms, 2, NULL)
                 replica_lap_applied(replica, SUBJECT_OPERATIONS + db_op_code(value + at), &handled)
                 at += db_op_size(value + at)
-            replica.dbs.publish = pushes_publish
+            replica.dbs.publish = messages_publish
     elif replica.dbs.level >= LEVEL_PRIMARY_ORDER:   # it may have displaced a batch, on which later ones rely
         replica.dbs.shared.epoch += 1
     db_expire_fields(&replica.dbs)
@@ -338,6 +343,7 @@ cdef bint replica_lap_part(void *replica, const char *part, uint64_t work) noexc
 
 cdef void replica_open_epoch(ReplicaState *replica, const char *value, size_t size) noexcept nogil:
     cdef uint64_t features = 0, lag_ms = 0
+    cdef Serial last = Serial(0, 0)
     expect(size >= VALUE_BYTES + EPOCH_BYTES, b"an epoch entry must have a sequence number")
     replica.dbs.shared.epoch += 1
     memcpy(&replica.opened, value + VALUE_BYTES, EPOCH_BYTES)
@@ -345,7 +351,7 @@ cdef void replica_open_epoch(ReplicaState *replica, const char *value, size_t si
         memcpy(&features, value + VALUE_BYTES + EPOCH_BYTES, sizeof(features))
     if features & FEATURE_VERSIONS:
         db_count_versions(&replica.dbs)
-    if size == VALUE_BYTES + EPOCH_BYTES_LAGGING:
+    if size >= VALUE_BYTES + EPOCH_BYTES_LAGGING:
         memcpy(&lag_ms, value + VALUE_BYTES + EPOCH_BYTES_MAX, sizeof(lag_ms))
     replica.dbs.shared.stamp += lag_ms > 0   # it is a write: a snapshot under way goes by the stamp
     db_store_lag(&replica.dbs, lag_ms)
@@ -353,6 +359,9 @@ cdef void replica_open_epoch(ReplicaState *replica, const char *value, size_t si
         created_begin(&replica.dbs.shared.created, db_stamp(&replica.dbs.shared))
     else:
         created_free(&replica.dbs.shared.created)   # what only a master knows
+    if size == VALUE_BYTES + EPOCH_BYTES_SERIAL:
+        memcpy(&last, value + VALUE_BYTES + EPOCH_BYTES_LAGGING, sizeof(last))
+    messages_open_epoch(replica, last)
 
 
 cdef void replica_note_applied(ReplicaState *replica, uint64_t instance, uint64_t checksum) noexcept nogil:
@@ -399,8 +408,10 @@ cdef void replica_apply_with_hooks(ReplicaState *replica, const char *value, siz
             local_run_hook(replica, hook, b.extra.data + hook.offset)
         elif hook.kind == SCRIPT_HOOK:
             at = scripts_apply(replica, hook, b.extra.data + hook.offset, &ahead, value, at)
-        elif hook.kind == LATE_READ_HOOK and not replica_serving(replica):
-            client_write_text(c, ERR_NOT_DONE[MASTER_CHANGED])   # another master may have newer values
+        elif not replica_serving(replica) and (
+            hook.kind == LATE_READ_HOOK or db_op_has(b.extra.data + hook.offset, PUBLISHES)
+        ):
+            client_write_text(c, ERR_NOT_DONE[MASTER_CHANGED])   # another master may have newer values or messages
         else:   # the same may hold for a late read, if the lease has ended
             replica_answer_read(
                 replica, c, hook.command, b.extra.data + hook.offset, hook.size, replica.time_ms,

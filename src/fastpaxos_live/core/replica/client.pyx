@@ -208,6 +208,8 @@ cdef struct Client:         # a connection to this replica, or one that a peer f
     uint64_t hooked_bytes   # upper bound of the hooks' replies, without those of writes that return no value
     Batch *batch            # the one with its last hook
     uint64_t held_since     # when the lease check of a held reply first failed; 0: it has not
+    uint64_t awaited_serial  # of the frame with its last message, while its reply is held
+    bint reads_before_frame  # so the receipts for that confirm its reads, too
     # Its pipeline: all that it has sent since it last had a reply to each request (replies.pyx).
     uint64_t writes         # requests of the pipeline that have an effect, or may still have one
     uint64_t pipeline_bytes  # received since the pipeline began

@@ -38,7 +38,9 @@ cdef bint replica_on_frame(void *self, uint32_t peer, const Head *h, const char 
     elif h.type == STREAM_WINDOW and not h.extra:   # clients wait at that replica
         replica.pushes.announces_until = replica.now + ANNOUNCE_US
     elif h.type == PUBLISHED:
-        return pushes_on_frame(replica, h, payload, size)
+        return messages_on_frame(replica, peer, h, payload, size)
+    elif h.type == RECEIPT:
+        return messages_on_receipt(replica, peer, h, size)
     elif h.type == COMPARE:
         compare_on_frame(replica, peer, h)
     elif c != NULL and c.stream.id == h.extra:

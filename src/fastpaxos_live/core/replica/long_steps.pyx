@@ -15,6 +15,7 @@ cdef enum:
 cdef struct LongSteps:
     int phase             # a value of LongPhase
     uint64_t count        # runs so far
+    bint has_run          # its request has run here, so that is not what may end this master
     uint64_t begun_at     # when the last one was announced
     uint64_t renew_at     # when to repeat that
     uint64_t rests_until  # the next one does not begin earlier
@@ -36,6 +37,7 @@ cdef void long_step_announce(ReplicaState *replica) noexcept nogil:
     # Begin one. The request may run in the next turn, when the announcement has left.
     debug_expect(not long_step_must_wait(replica), b"long steps must not overlap")
     replica.long_steps.phase, replica.long_steps.begun_at = LONG_ANNOUNCED, replica.now
+    replica.long_steps.has_run = False
     long_step_renew(replica)
 
 
@@ -43,7 +45,7 @@ cdef void long_step_note_run(ReplicaState *replica) noexcept nogil:
     # Note that the request has run, before its entry is proposed.
     cdef LongSteps *steps = &replica.long_steps
     debug_expect(steps.phase == LONG_READY, b"a long step must be announced in the turn before")
-    steps.count += 1
+    steps.count, steps.has_run = steps.count + 1, True
     long_step_await_entry(replica)
 
 
@@ -64,7 +66,7 @@ cdef inline void long_step_inherit(ReplicaState *replica) noexcept nogil:
     # End a turn. A successor goes on with an unfinished step: BUSY must leave with the entry that it proposes.
     cdef LongSteps *steps = &replica.long_steps
     if log_inherits_long_step(&replica.log) and steps.phase != LONG_APPLYING and long_steps_are_possible(replica):
-        steps.begun_at = replica.now
+        steps.begun_at, steps.has_run = replica.now, False
         long_step_await_entry(replica)
 
 
@@ -106,9 +108,9 @@ cdef inline uint64_t long_step_wait_us(const ReplicaState *replica) noexcept nog
 
 cdef void long_step_renew(ReplicaState *replica) noexcept nogil:
     replica.long_steps.renew_at = replica.now + replica.settings.log.beat_us
-    log_announce(&replica.log, long_step_wait_us(replica))
+    log_announce(&replica.log, long_step_wait_us(replica), replica.long_steps.has_run)
 
 
 cdef void long_step_end(ReplicaState *replica) noexcept nogil:
     replica.long_steps.phase = LONG_NONE
-    log_announce(&replica.log, 0)
+    log_announce(&replica.log, 0, False)

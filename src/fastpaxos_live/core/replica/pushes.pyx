@@ -1,7 +1,7 @@
 # Pushes, and the notices from which the driver makes them (docs/internals/pushes.md).
 #
 # Messages, changes and the operations of tracked connections reach the driver in one queue, in the order in which they
-# happened here. Messages go from the master to all peers, outside of the log.
+# happened here. messages.pyx brings the messages here.
 
 cdef struct HeldMessages:  # their operations follow
     uint64_t revision      # of the users, which they await
@@ -11,12 +11,7 @@ cdef struct Pushes:
     void *count_receivers   # the driver's Python function, which the Replica keeps alive; NULL: none
     bint has_subscribers    # at this replica
     Buf notices             # of Notice
-    Buf outbox              # messages for the peers, as operations
-    uint64_t outbox_epoch   # the epoch of these messages
-    uint64_t serial         # of the last frame that was sent in that epoch
-    uint64_t remind_at      # when to repeat it
-    uint64_t newest_epoch   # of the newest messages that were taken here
-    uint64_t newest_serial  # of the frame of those messages
+    uint64_t relays         # at least the number of NOTICE_RELAY in this replica's last epoch as master
     Buf held                # of HeldMessages
     uint64_t held_bytes     # of their operations
     bint announces          # followers learn of each commit at once
@@ -25,27 +20,20 @@ cdef struct Pushes:
     uint64_t announced      # the last instance for which they did
 
 
-cdef void pushes_init(ReplicaState *replica) noexcept nogil:
-    expect(sizeof(Notice) == NOTICE_BYTES, b"both cores must count the same for a notice")
-    replica.dbs.publish, replica.dbs.publisher = pushes_publish, replica
+assert sizeof(Notice) == NOTICE_BYTES
 
 
 cdef void pushes_free(Pushes *pushes) noexcept nogil:
     buf_free(&pushes.notices)
-    buf_free(&pushes.outbox)
     buf_free(&pushes.held)
 
 
 cdef inline void pushes_end_turn(ReplicaState *replica) noexcept nogil:
-    # Messages go before the replies to their publishers, on the same channel.
+    # Queue the changes, and announce the last commit if somebody waits for it.
     cdef Log *log = &replica.log
     cdef bint announces = replica.pushes.announces or replica.pushes.has_new_epoch
     debug_expect(replica.pushes.announced <= log_applied(log), b"only an applied entry is announced")
     pushes_take_changes(replica, NOBODY_ID)
-    pushes_send(replica)
-    if replica.now >= replica.pushes.remind_at:
-        replica.pushes.remind_at = replica.now + REMIND_US
-        pushes_remind(replica)
     replica.pushes.has_new_epoch = False
     if (announces or replica.now < replica.pushes.announces_until) and log_serving(log):
         if replica.pushes.announced < log_applied(log) and log_applied(log) == log_proposed(log):
@@ -69,6 +57,7 @@ cdef void pushes_add(Pushes *pushes, const Notice *notice, const char *key, cons
     cdef Notice lost = Notice(NOTICE_LOST, NOBODY_ID, LOST_IN_QUEUE, 0, 0, 0)
     if buf_size(&pushes.notices) + size > NOTICES_BYTES_MAX and buf_size(&pushes.notices):
         buf_trim(&pushes.notices, IDLE_BYTES)
+        pushes.relays += 1   # the driver skips one for the other cells
         buf_add(&pushes.notices, &lost, sizeof(Notice))
     buf_add(&pushes.notices, notice, sizeof(Notice))
     if notice.key_size:
@@ -192,42 +181,10 @@ cdef int64_t pushes_count(ReplicaState *replica, const char *op) noexcept nogil:
     return receivers
 
 
-cdef int64_t pushes_publish(void *self, const char *op) noexcept nogil:
-    # Send a message to all replicas, and return pushes_count.
-    cdef ReplicaState *replica = <ReplicaState *>self
-    cdef Pushes *pushes = &replica.pushes
-    cdef uint64_t epoch = replica.dbs.shared.epoch
-    cdef Notice relay
-    cdef Item item
-    if epoch != pushes.outbox_epoch or buf_size(&pushes.outbox) >= MESSAGES_BYTES:
-        pushes_send(replica)
-    if epoch != pushes.outbox_epoch:
-        pushes.outbox_epoch, pushes.serial = epoch, 0
-    db_item(op + OP_BYTES, &item)
-    db_op_add(&pushes.outbox, OP_PUBLISH, db_op_flags(op), 0, item.key, item.key_size, item.value, item.value_size)
-    if epoch >= pushes.newest_epoch:
-        pushes.newest_epoch, pushes.newest_serial = epoch, 0
-        pushes_note_message(replica, op)
-    else:
-        pushes_lose(pushes, LOST_ON_THE_WAY)
-    if replica.dbs.shared.cluster.owners != NULL and not db_op_flags(op):
-        relay = Notice(NOTICE_RELAY, NOBODY_ID, 0, 0, item.key_size, item.value_size)
-        pushes_add(pushes, &relay, item.key, item.value)
-    return pushes_count(replica, op)
-
-
-cdef void pushes_skip(ReplicaState *replica) noexcept nogil:
-    # Leave out a serial number, so that each peer finds a gap, and close the subscribers here.
-    cdef Pushes *pushes = &replica.pushes
-    cdef uint64_t epoch = replica.dbs.shared.epoch
-    pushes_send(replica)
-    if epoch != pushes.outbox_epoch:
-        pushes.outbox_epoch, pushes.serial = epoch, 0
-    if epoch >= pushes.newest_epoch:
-        pushes.newest_epoch, pushes.newest_serial = epoch, 0
-    pushes.serial += 1
-    pushes_remind(replica)
-    pushes_lose(pushes, LOST_BETWEEN_CELLS)
+cdef void pushes_note_relay(Pushes *pushes, const Item *item) noexcept nogil:
+    cdef Notice relay = Notice(NOTICE_RELAY, NOBODY_ID, 0, 0, item.key_size, item.value_size)
+    pushes.relays += 1
+    pushes_add(pushes, &relay, item.key, item.value)
 
 
 cdef void pushes_note_messages(ReplicaState *replica, const char *ops, size_t size) noexcept nogil:
@@ -247,57 +204,8 @@ cdef void pushes_note_message(ReplicaState *replica, const char *op) noexcept no
         pushes_add(&replica.pushes, &notice, item.key, item.value)
 
 
-cdef void pushes_send(ReplicaState *replica) noexcept nogil:
-    # Send the messages that were collected.
-    if not buf_size(&replica.pushes.outbox):
-        return
-    debug_expect(replica.pushes.outbox_epoch > 0, b"messages must have an epoch")
-    replica.pushes.serial += 1
-    pushes_send_outbox(replica)
-    buf_trim(&replica.pushes.outbox, IDLE_BYTES)
-
-
-cdef void pushes_remind(ReplicaState *replica) noexcept nogil:
-    # No later frame would show that the last ones were lost. A heartbeat can't: it overtakes them.
-    cdef const Pushes *pushes = &replica.pushes
-    debug_expect(not buf_size(&pushes.outbox), b"a reminder has no messages")
-    if pushes.serial and pushes.outbox_epoch == pushes.newest_epoch:
-        pushes_send_outbox(replica)
-
-
-cdef void pushes_send_outbox(ReplicaState *replica) noexcept nogil:
-    cdef const Buf *outbox = &replica.pushes.outbox
-    cdef uint32_t peer
-    cdef Head h
-    for peer in range(1, REPLICAS_MAX + 1):
-        if log_is_open(&replica.log, peer, 1):
-            h = log_head(&replica.log, PUBLISHED, replica.pushes.outbox_epoch)
-            h.instance = replica.pushes.serial
-            h.extra = pushes_users_revision(replica)
-            log_send(&replica.log, peer, 1, &h, outbox.data + outbox.start, buf_size(outbox))
-
-
-cdef bint pushes_on_frame(ReplicaState *replica, const Head *h, const char *payload, size_t size) noexcept nogil:
-    # Take the messages of a master; return False if no replica sends such a frame.
-    cdef Pushes *pushes = &replica.pushes
-    if not db_are_sound(payload, size, PUBLISHES):
-        return False
-    if pushes_shows_gap(pushes, h, size):
-        pushes_lose(pushes, LOST_ON_THE_WAY)
-    # Those of an earlier master may come late. They are dropped, since their publishers may have gone on.
-    if h.number > pushes.newest_epoch or (h.number == pushes.newest_epoch and h.instance > pushes.newest_serial):
-        pushes.newest_epoch, pushes.newest_serial = h.number, h.instance
-        pushes_take(replica, h.extra, payload, size)
-    return True
-
-
-cdef bint pushes_shows_gap(const Pushes *pushes, const Head *h, size_t size) noexcept nogil:
-    if h.number < pushes.newest_epoch:
-        return size > 0
-    return h.instance > (pushes.newest_serial if h.number == pushes.newest_epoch else 0) + (size > 0)
-
-
 cdef void pushes_take(ReplicaState *replica, uint64_t revision, const char *ops, size_t size) noexcept nogil:
+    # Queue messages as soon as the users have that revision.
     cdef Pushes *pushes = &replica.pushes
     cdef HeldMessages held = HeldMessages(revision, size)
     debug_expect((pushes.held_bytes > 0) == (buf_size(&pushes.held) > 0), b"held messages must be counted")

@@ -160,7 +160,7 @@ cdef void keys_reply(ReplicaState *replica, Client *c, uint64_t count, const cha
 
 cdef void replica_release_reads(ReplicaState *replica) noexcept nogil:
     # The lease check (PML 5.2): with a clock sampled after the reads, and before their replies leave.
-    cdef bint covered
+    cdef bint covered, is_current, is_published, wants_beat = False
     cdef size_t count = buf_size(&replica.held) // sizeof(Client *)
     cdef Client *c
     if not count:
@@ -171,9 +171,12 @@ cdef void replica_release_reads(ReplicaState *replica) noexcept nogil:
         count -= 1
         c = client_pop(&replica.held)
         if c.sending == SENDING_HELD and c.connection != CONNECTION_GONE:
-            if not covered and not c.held_since:
+            is_published = not c.awaited_serial or messages_is_confirmed(replica, c)
+            if not (covered and is_published) and not c.held_since:
                 c.held_since = replica.now
-            if covered or log_confirmed(&replica.log, c.held_since):
+            is_current = covered or c.reads_before_frame or log_confirmed(&replica.log, c.held_since)
+            if is_current and is_published:
+                c.awaited_serial, c.reads_before_frame = 0, False
                 connection_covered(c)
                 client_touch(replica, c)
                 if c.connection == CONNECTION_WAITING:
@@ -182,8 +185,9 @@ cdef void replica_release_reads(ReplicaState *replica) noexcept nogil:
                 replica_end(replica, c, connection_hears(c), deadline_reason_for(replica, c), False)
             else:
                 client_push(&replica.held, c)
+                wants_beat |= not is_current
         client_unref(c)
-    if buf_size(&replica.held) and (
+    if wants_beat and (
         replica.now >= replica.early_beat_at + replica.settings.log.beat_us // 4
         or log_confirmed(&replica.log, replica.early_beat_at)  # so those that still wait came after it
     ):

@@ -128,16 +128,18 @@ cdef inline void replica_answer_read(
     cdef size_t before
     if output == NULL:
         if db_op_has(read, PUBLISHES):
+            replica.messages.reader = c
             db_run(&replica.dbs, read, time_ms, c.resp, NULL)
+            replica.messages.reader = NULL
         return
     debug_expect(size >= db_op_size(read), b"a read must be complete")
     before = buf_size(output)
-    replica.dbs.lone_read = read
+    replica.dbs.lone_read, replica.messages.reader = read, c
     if db_unlikely(c.marks | replica.dbs.shared.is_time_held):
         replica_run_rare_read(replica, c, read, time_ms, output)
     else:
         db_run(&replica.dbs, read, time_ms, c.resp, output)
-    replica.dbs.lone_read = NULL
+    replica.dbs.lone_read, replica.messages.reader = NULL, NULL
     count_reply(&replica.counts, output, before, command)
     client_note_exec_reply(c, buf_size(output) - before, 1)
     if buf_size(&replica.dbs.shared.failures):
@@ -145,7 +147,7 @@ cdef inline void replica_answer_read(
     if db_unlikely(c.waiter != NULL):
         blocking_take_output(replica, c, before)
     replica.reads += 1
-    if hold:
+    if hold or c.awaited_serial > replica.messages.serial:
         replica_hold(replica, c)
 
 

@@ -102,7 +102,8 @@ cdef struct ReplicaState:
     Stranding stranding                    # whether these wait in vain
     Scripts scripts                        # the clients that wait for a batch of scripts
     LongSteps long_steps                   # for those that exceed an ordinary step
-    Pushes pushes                          # notices for the driver, and messages for the peers
+    Pushes pushes                          # notices for the driver
+    Messages messages                      # of PUBLISH
     Local local                            # for TIME and WAIT
     # Forwarding.
     Buf blocked                            # clients whose requests or reports found the channel full
@@ -151,7 +152,7 @@ cdef void replica_init(ReplicaState *replica) noexcept nogil:
     replica.dbs.lap_part, replica.dbs.lapper = replica_lap_part, replica
     access_init(&replica.access)
     tap_arm(&replica.tap)
-    pushes_init(replica)
+    messages_init(replica)
     waiters_init(&replica.waiters)
     replica.deadlines.look_at = 0 if replica.settings.wait_majority_us else <uint64_t>INSTANCE_MAX
     replica.open = batch_new()
@@ -178,6 +179,7 @@ cdef void replica_free(ReplicaState *replica) noexcept nogil:
     tap_free(&replica.tap)
     scripts_free(&replica.scripts)
     pushes_free(&replica.pushes)
+    messages_free(&replica.messages)
     batch_free(replica.open)
     db_growth_free(&replica.timed_out)
     for i in range(SLOTS):
@@ -228,6 +230,7 @@ cdef void replica_turn(ReplicaState *replica, uint64_t boot_us, uint64_t wall_ms
     long_step_inherit(replica)
     replica_evict(replica)
     replica_release_reads(replica)
+    messages_end_turn(replica)
     pushes_end_turn(replica)
     forward_send_all(replica)
     if log_awaits_quiet(&replica.log) and handover_settle(replica):

@@ -51,7 +51,7 @@ class Poll(Request, frozen=True):
     epoch: int  # of the master that has sent the last messages, or 0
     serial: int  # how many that master had sent
     caller: Cell | None = None  # with the first poll, and when it has changed
-    sender: int = 0  # the id of the polling cell, if it wants the messages
+    sender: int = 0  # the id of the polling cell, if it wants the messages, and has passed on the earlier ones
 
 
 class News(Struct, frozen=True):
@@ -70,7 +70,7 @@ class Polled(Struct, frozen=True):
     epoch: int
     serial: int
     messages: list[tuple[bytes, bytes]]  # channel and message
-    has_gap: bool = False  # to a first poll: that cell's earlier master has not confirmed all messages before these
+    has_gap: bool = False  # to a first poll, or the first of an epoch: that cell may lack messages before these
 
 
 class Begin(Request, frozen=True):

@@ -7,6 +7,7 @@ from msgspec.structs import replace
 from xxhash import xxh3_64_intdigest
 
 from ...spec.cluster import CELLS_MAX
+from ...spec.limits import INSTANCE_MAX
 from ..runtime import Event, Task, sleep
 from .calls import News, Poll, Polled, Refusal, encode
 from .reign import Reign, step_to
@@ -17,6 +18,7 @@ _MESSAGE_BYTES = 128  # counted for each, besides its channel and text
 # A reply takes a few turns of the loop, so it must carry what clients can publish in those.
 _REPLY_MESSAGES = 16384
 _REPLY_BYTES = 8 << 20
+_RECEIPTS_S = 0.001  # between two looks for the receipts of relayed messages
 _DOWN_POLLS = 3  # a cell is down once it has been silent for the time of so many polls, which outlasts its failover
 
 
@@ -28,6 +30,7 @@ class Outbox:
         self._messages: deque[tuple[float, bytes, bytes]] = deque()  # the latest ones, each with its time
         self._bytes = self._serial = 0  # of these; how many there have been
         self._confirmed: dict[int, int] = {}  # by cell: how many of them it is known to have got
+        self._inherited = reign.replica.message_state()[2:]  # epoch and count of the last earlier messages
         self._arrived = Event()
         self._known: tuple[Map | None, Cell | None] = None, None  # from which the next two were made
         self._version, self._news = 0, News(Cell(0), (), ())
@@ -78,13 +81,15 @@ class Outbox:
 
     def _has_gap(self, poll: Poll, serial: int) -> bool:
         # A new master can't know where its predecessor has stopped, so this one remembers that.
+        lacks_earlier = 0 < poll.epoch < self._reign.epoch and (poll.epoch, poll.serial) < self._inherited
         if not poll.sender:
-            return False
-        before = self._confirmed.pop(poll.sender, serial)
-        self._confirmed[poll.sender] = serial if poll.epoch else before
+            return lacks_earlier
+        # If both cells have new masters, nobody knows what has arrived.
+        before = self._confirmed.pop(poll.sender, -1 if self._inherited > (0, INSTANCE_MAX) else 0)
+        self._confirmed[poll.sender] = -1 if lacks_earlier else serial if poll.epoch else before
         if len(self._confirmed) > 2 * CELLS_MAX:
             del self._confirmed[next(iter(self._confirmed))]
-        return not poll.epoch and before < serial
+        return lacks_earlier or not poll.epoch and before < serial
 
     def _refresh(self) -> int:
         # Returns the version of the news.
@@ -251,10 +256,12 @@ class Polls:
 
     # --- polls
     async def _poll(self, id: int) -> None:
-        reign, limits, version, own = self._reign, self._limits, 0, None
+        reign, limits, version, own, relayed = self._reign, self._limits, 0, None, 0
         while True:
             told, own = own if version else None, reign.describe()
-            poll = Poll(id, version, *self._positions.get(id, (0, 0)), None if own == told else own, own.id)
+            # With its sender, a poll tells that cell that the earlier messages would outlive this master.
+            sender = own.id if reign.replica.message_state().confirmed >= relayed else 0
+            poll = Poll(id, version, *self._positions.get(id, (0, 0)), None if own == told else own, sender)
             try:
                 _, polled = await reign.ask(poll, Polled, limits.cluster_poll_s + limits.cluster_call_s)
                 self._check(polled.news or self._news.get(id))
@@ -267,7 +274,16 @@ class Polls:
             version, self._positions[id] = polled.version, (polled.epoch, polled.serial)
             if polled.news is not None:
                 self._hear(polled.news)
-            self._relay(poll, polled)
+            if self._relay(poll, polled):
+                relayed = await self._await_receipts()
+
+    async def _await_receipts(self) -> int:
+        # Returns the serial number of the last messages, when they are confirmed or the time is up.
+        context, replica = self._reign.context, self._reign.replica
+        serial, until = replica.message_state().awaited, context.now() + self._limits.cluster_poll_s
+        while replica.message_state().confirmed < serial and context.now() < until:
+            await sleep(_RECEIPTS_S)
+        return serial
 
     def _check(self, news: News | None) -> None:
         if news is None or not news.cell.members:
@@ -281,7 +297,8 @@ class Polls:
             self._news[news.cell.id], self._heard[news.cell.id] = news, (news.cell, news.cells, news.ranges)
             self._reign.wake()
 
-    def _relay(self, poll: Poll, polled: Polled) -> None:
+    def _relay(self, poll: Poll, polled: Polled) -> bool:
+        # Returns whether there was anything to pass on.
         had = poll.serial if poll.epoch == polled.epoch else 0
         if has_gap := polled.has_gap or poll.epoch > 0 and polled.serial - len(polled.messages) > had:
             self._reign.replica.skip_messages()
@@ -289,6 +306,7 @@ class Polls:
             self._reign.replica.publish(channel, message)
         if has_gap or polled.messages:
             self._reign.context.touch()
+        return has_gap or bool(polled.messages)
 
     def _note(self, id: int, trouble: str) -> None:
         state = self._reign.applied.state()

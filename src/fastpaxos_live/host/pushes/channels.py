@@ -17,6 +17,14 @@ NAMES_BYTES_MAX = 15 << 20  # of the subscriptions of one connection, so that on
 BYTES_MAX = 128 << 20  # of the subscriptions at one replica
 SUBSCRIPTION_BYTES = 512  # counted for each subscription, besides its name
 
+# The channels and patterns to which libraries subscribe at a Sentinel. A request with one that is not allowed fails as
+# a whole, so this also has events that no replica announces. node-redis leaves out one sign.
+SENTINEL_CHANNELS = frozenset([b"switch-master"]) | {
+    sign + event
+    for sign in (b"+", b"-", b"[-+]", b"[+-]")
+    for event in b"switch-master slave sentinel sdown odown slave-reconf-done replica-reconf-done".split()
+}
+
 _SHARE_WORK = 1 << 20  # of a delivery, after which it may pause
 
 _PREFIXES = {CHANNEL: b"", PATTERN: b"p", SHARD: b"s"}  # of the words in Redis's pushes

@@ -1,5 +1,6 @@
 """The pushes of one replica: it takes the core's notices in order, and tells the core what to report."""
 
+import re
 from collections import deque
 from collections.abc import Callable
 from typing import TYPE_CHECKING, NamedTuple
@@ -11,10 +12,11 @@ from ...spec import pushes as spec
 from ...spec.events import EVENT_LOST, EVENT_NEW
 from ...spec.operations import PUBLISH_SHARD
 from .audience import CHANGES, CHANNEL, SHARD, STEP_NAMES, Audience
-from .channels import Channels
+from .channels import SENTINEL_CHANNELS, Channels
 from .driver import Driver
 from .keyspace import Keyspace
 from .outlets import Listener, Outlets
+from .tracking import CHANNEL as INVALIDATIONS
 from .tracking import Mode, Tracking
 
 if TYPE_CHECKING:
@@ -26,9 +28,19 @@ _LOSSES = {
     spec.LOST_ON_THE_WAY: "messages from the master did not arrive",
     spec.LOST_BEHIND: "this replica has not kept up with a master for wait_master_ms",
     spec.LOST_BETWEEN_CELLS: "messages from another cell of the cluster did not arrive",
+    spec.LOST_WITH_MASTER: "the last master may have confirmed messages that did not arrive",
 }
+_OF_MESSAGES = spec.LOST_ON_THE_WAY, spec.LOST_BETWEEN_CELLS, spec.LOST_WITH_MASTER  # nothing else is lost
+_KEYSPACE = re.compile(rb"__key(space|event)?[@*]")
 _TABLE_BYTE_WORK = 64  # for reading a table of users
 _END_WORK = 4096  # for ending a connection's pushes, and again for each of its subscriptions
+
+
+def _awaits_published(listener: Listener) -> bool:
+    # Whether it has a subscription besides those for which each replica makes the messages itself.
+    return bool(listener.names[SHARD]) or any(
+        name != INVALIDATIONS and name not in SENTINEL_CHANNELS and not _KEYSPACE.match(name)
+        for names in listener.names for name in names)
 
 
 class PushCounts(NamedTuple):
@@ -200,6 +212,8 @@ class Hub:
                 self.keyspace.on_change(detail, database, key)
             elif detail == EVENT_LOST and self.keyspace.events:  # the ring has only changes
                 self._close_subscribers(spec.LOST_IN_QUEUE)
+        elif kind == spec.NOTICE_LOST and detail in _OF_MESSAGES:
+            self._close_subscribers(detail)
         elif kind == spec.NOTICE_LOST:
             self.tracking.on_change(conn, EVENT_LOST, key)
             self._close_subscribers(detail)
@@ -229,10 +243,12 @@ class Hub:
 
     def _close_subscribers(self, why: int) -> None:
         # They have missed something, and nothing else would tell them.
-        if not self.channels.has_subscribers():
-            return
-        self._driver.log.warning(f"closed all subscribers: {_LOSSES[why]}")
-        for listener in filter(Listener.gets_messages, self.outlets.listeners.values()):
+        listeners = [one for one in self.outlets.listeners.values() if one.gets_messages()]
+        if why in _OF_MESSAGES:
+            listeners = [*filter(_awaits_published, listeners)]
+        if listeners:
+            self._driver.log.warning(f"closed all subscribers: {_LOSSES[why]}")
+        for listener in listeners:
             self.outlets.cut(listener)
 
     # --- a replica that may miss changes

@@ -1,6 +1,6 @@
 """The reference core's `interfaces.ReplicaCluster`."""
 
-from ...interfaces import CellClock, ClusterState, SnapshotStep
+from ...interfaces import CellClock, ClusterState, MessageState, SnapshotStep
 from ...spec import cluster as spec
 from ...spec.formats import SNAPSHOT_LAST, SNAPSHOT_MORE, ItemHead, packing
 from ...spec.limits import DATABASES_MAX, FAR_MS, SCAN_BYTES_MAX, SCAN_SLOTS_MAX
@@ -103,8 +103,12 @@ class ReplicaCluster(ReplicaState):
 
     def publish(self, channel: bytes, message: bytes) -> None:
         if self.log.serving():
-            self.pushes.publish(channel, message, PUBLISH_RELAYED)
+            self.messages.publish(channel, message, PUBLISH_RELAYED)
 
     def skip_messages(self) -> None:
         if self.log.serving():
-            self.pushes.skip()
+            self.messages.skip()
+
+    def message_state(self) -> MessageState:
+        receipts = self.messages.receipts
+        return MessageState(receipts.awaited, receipts.confirmed, *self.messages.arrivals.last_relay)

@@ -289,7 +289,7 @@ class Replica(LogInterface, ReplicaTools, ReplicaCluster):
         super().close_peer(peer, channel)
         if channel == 1:
             self.forwarding.on_channel_closed(peer)
-            self.pushes.remind_at = 0  # before clients subscribe there, if it opens now
+            self.messages.remind_at = 0  # before clients subscribe there, if it opens now
 
     # --- inspection
     def status(self) -> dict[str, Any]:

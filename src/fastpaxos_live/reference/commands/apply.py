@@ -58,6 +58,7 @@ from .steps import export_write
 EPOCH_BYTES = 8
 EPOCH_BYTES_MAX = 16
 EPOCH_BYTES_LAGGING = 24
+EPOCH_BYTES_SERIAL = 40
 
 _RUN: dict[int, Callable[[Call], bytes]] = functions("run")
 _CHECK: Checks = functions("check")
@@ -87,10 +88,15 @@ def epoch_fields(payload: bytes) -> tuple[int, int, int]:
     return number, features, lag_ms
 
 
+def epoch_serial(payload: bytes) -> tuple[int, int]:
+    """Return the epoch and the serial number after which no message was confirmed; zeroes if the entry lacks them."""
+    return int.from_bytes(payload[24:32], "little"), int.from_bytes(payload[32:40], "little")
+
+
 def _epoch_is_sound(payload: bytes) -> bool:
     # A program must not ignore a feature that it does not know.
     _, features, lag_ms = epoch_fields(payload)
-    is_whole = len(payload) in (EPOCH_BYTES, EPOCH_BYTES_MAX, EPOCH_BYTES_LAGGING)
+    is_whole = len(payload) in (EPOCH_BYTES, EPOCH_BYTES_MAX, EPOCH_BYTES_LAGGING, EPOCH_BYTES_SERIAL)
     return is_whole and not features & ~FEATURES and lag_ms < FAR_MS
 
 

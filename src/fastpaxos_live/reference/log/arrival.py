@@ -123,6 +123,8 @@ class Arrival:
             return False
         if type == F.LEND and len(frame.payload) != (F.HORIZON_BYTES if frame.extra else 0):
             return False
+        if type == F.PROMISE and len(frame.payload) == F.PARTNERS_BYTES + F.SERIAL_RECORD_BYTES:
+            return True
         if type in F.WITH_PARTNERS and len(frame.payload) not in (0, F.PARTNERS_BYTES):
             return False
         if type not in F.WITH_VALUE:
@@ -183,7 +185,9 @@ class Arrival:
         if frame.type == F.RELEASE:
             m.to = frame.extra
         elif frame.type in F.WITH_PARTNERS:
-            m.partners = int.from_bytes(frame.payload, "little")
+            m.partners = int.from_bytes(frame.payload[: F.PARTNERS_BYTES], "little")
+        elif frame.type == F.BUSY and frame.number >= self.machines.acceptor.promised:
+            self.events.has_heard_run = frame.flags > 0
         return self.events.step(m, EventSource(data, frame.payload, frame.extra))
 
     def _on_message(self, frame: Frame, data: bytes) -> None:

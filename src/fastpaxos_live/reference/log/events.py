@@ -6,7 +6,18 @@ from typing import NamedTuple
 
 from ...codec.frames import frame_encode, members_decode, value_header, value_level
 from ...spec.drops import DROP_ASKED
-from ...spec.formats import ACCEPT, ENTRY, FRAMES, MEMBERS, OF_MACHINES, OPERATIONS, PARTNERS_BYTES, VALUE_BYTES
+from ...spec.formats import (
+    ACCEPT,
+    ENTRY,
+    FRAMES,
+    MEMBERS,
+    OF_MACHINES,
+    OPERATIONS,
+    PARTNERS_BYTES,
+    VALUE_BYTES,
+    SerialRecord,
+    packing,
+)
 from ...spec.limits import BATCH_BYTES, LATE_MAX, SLOT_BYTES_LARGE, TIME_MS_MAX
 from . import machines as M
 from .catchup import CatchUp
@@ -20,6 +31,7 @@ from .questions import Questions
 from .settings import Clock, Host, LogSettings
 from .sub_leases import SubLeases
 
+_SERIAL = packing(SerialRecord)
 STEPS_OF = {message: tuple(M.STEPS[index] for index in taken_by) for message, taken_by in M.TAKEN_BY.items()}
 FRAME_OF = {getattr(M, f"M_{FRAMES[type]}"): type for type in sorted(OF_MACHINES)}  # they have the same names
 # Rows that need more from the host than their actions.
@@ -88,6 +100,8 @@ class Events:
     served: bool = False  # whether this replica is master, as last reported to the layer above
     lease_to_store: int = 0  # a lease duration (us) that must become durable before it is granted; 0: none
     noop_wanted: bool = False  # a follower needs an entry of this master to start accepting: propose any
+    announces_run: bool = field(default=False, kw_only=True)  # the request of its long step has run
+    has_heard_run: bool = field(default=False, kw_only=True)  # the last BUSY of another master said so
     nack_at: int = 0  # until then it sends no further NACK for `nack_instance`
     nack_instance: int = 0
     transitions: deque[Step] | None = None  # None: they are not recorded
@@ -155,6 +169,8 @@ class Events:
             peer, ahead = self.peers[m.sender], min(source.wall, TIME_MS_MAX) - now // 1000
             if not peer.clock_known or peer.clock_ahead_ms < ahead:  # network delay only makes a clock look slow
                 peer.clock_known, peer.clock_ahead_ms = True, ahead
+            if m.sender != self.settings.replica:
+                peer.serial = _SERIAL.unpack(source.value[PARTNERS_BYTES:] or bytes(_SERIAL.size))
 
     def _execute(self, action: M.Action, source: EventSource) -> None:
         m = action.message
@@ -297,15 +313,19 @@ class Events:
             instance = self.machines.acceptor.chosen if disk.frontier() <= disk.durable_group else 0
         elif type == M.M_PROMISE:
             instance, sent, extra = m.high, disk.free_bytes(), self.clock.wall
-        elif type == M.M_PREVOTE_REPLY or type == M.M_BUSY:
+        elif type == M.M_PREVOTE_REPLY:
             sent = m.wait
+        elif type == M.M_BUSY:
+            sent, flags = m.wait, int(self.announces_run)
         elif type == M.M_RELEASE:
             extra = m.to
         elif type == M.M_GONE:
             extra = m.lease
         elif type == M.M_LEND:
             extra, payload = m.lease, self.sub_leases.payload(m)
-        if m.partners:
+        if type == M.M_PROMISE and any(serial := self.peers[me].serial):
+            payload = m.partners.to_bytes(PARTNERS_BYTES, "little") + _SERIAL.pack(*serial)
+        elif m.partners:
             payload = m.partners.to_bytes(PARTNERS_BYTES, "little")
         return frame_encode(
             disk.seed, FRAME_OF[type], me, self.members.incarnation, m.number, instance, commit, sent, extra, flags,

@@ -150,11 +150,15 @@ class HandOverPause:
             if self.to in (0, id) and self.able >> id & 1 and self._has_all(id) and not self._obstacle(id)]
         return min(ready, key=lambda id: self.peers[id].round_trip_us, default=0)
 
-    def _is_awaited(self, id: int) -> bool:
-        # Whether the peer may have requests under way. One that was silent for a lease knows no master.
+    def is_heard(self, id: int) -> bool:
+        """Return whether a hand-over waits for this peer. One that was silent for a lease knows no master."""
         peer = self.peers[id]
         is_heard = self.clock.now < max(peer.heard_at, self.machines.reign.since) + self.settings.lease_us
-        return peer.links[1].up and is_heard and not self.quiet >> id & 1
+        return peer.links[1].up and is_heard
+
+    def _is_awaited(self, id: int) -> bool:
+        # Whether the peer may have requests under way.
+        return self.is_heard(id) and not self.quiet >> id & 1
 
     def _prepare(self) -> None:
         m, now = self.machines, self.clock.now

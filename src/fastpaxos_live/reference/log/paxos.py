@@ -12,7 +12,7 @@ gets what it uses, and uses only those before it:
     members     who votes, with which disk            lag         how far this replica is behind its master
     window      entries in flight                     arrival, replay, timers: the sources of events
     space       free space on all disks               handover    pauses requests for a change of master
-    sub_leases  their durations and horizons
+    sub_leases  their durations and horizons          serials     what promises say about published messages
 """
 
 from collections import deque
@@ -24,6 +24,7 @@ from ...interfaces import Channel, DiskRead, DiskWrite, PeerDisk, PeerState, Sna
 from ...spec.drops import DROP_REASONS
 from ...spec.formats import CHANGE_BUSY, CHANGE_NOT_MASTER, REMOVED, VOTER
 from ...spec.handover_codes import HAND_ABORTED
+from ...spec.levels import LEVEL_RUNS
 from ...spec.limits import (
     BULK_WAITING_BYTES,
     LEFT_BY_WRITES,
@@ -48,6 +49,7 @@ from .peer import Link, Peer, Progress
 from .pending import PendingFrames
 from .questions import Questions, Random
 from .replay import Replay
+from .serials import Serials
 from .settings import Clock, Host, LogSettings
 from .space import Space
 from .sub_leases import SubLeases, durations
@@ -131,6 +133,7 @@ class PaxosLog:
         events = self.events = Events(
             s, host, clock, machines, self.questions, disk, entries, peers, members, pending, divergence, self.catchup,
             dropped, self.sub_leases)
+        self.serials = Serials(acceptor, disk, peers, members)
         self.lag = Lag(s, clock, acceptor)
         self.pause = HandOverPause(s, clock, machines, disk, peers, self.progress, members, events)
         self.arrival = Arrival(
@@ -235,8 +238,9 @@ class PaxosLog:
         if self.peers[peer].reign > self._gone[0]:
             self._gone = self.peers[peer].reign, wait_us
 
-    def announce(self, wait_us: int) -> None:
+    def announce(self, wait_us: int, has_run: bool = False) -> None:
         """Tell all replicas that the cell may be silent for that long, because of a long step; 0: it has ended."""
+        self.events.announces_run = has_run and self.levels.current >= LEVEL_RUNS
         disk, now = self.disk, self.time.now
         if disk.writing and self._announced_at:  # the step may have kept this replica from seeing the write end
             disk.writing_since += max(0, now - max(self._announced_at, disk.writing_since) - self.settings.beat_us)
@@ -252,8 +256,8 @@ class PaxosLog:
         return self.reign.state == M.REIGN_OPENING and M.election_inherits(self.machines)
 
     def has_unfinished_step(self) -> bool:
-        """Return whether the last master that announced a long step has not said that it is over."""
-        return M.election_inherits(self.machines)
+        """Return whether the last master that announced a long step has not said that its request has run."""
+        return M.election_inherits(self.machines) and not self.events.has_heard_run
 
     def excused_until(self) -> int:
         """Return until when the master may be silent because of a long step."""
@@ -301,6 +305,31 @@ class PaxosLog:
     def note_quiet(self, is_willing: bool) -> None:
         """See `HandOverPause.note_quiet`."""
         self.pause.note_quiet(is_willing)
+
+    def is_heard(self, id: int) -> bool:
+        """See `HandOverPause.is_heard`."""
+        return self.pause.is_heard(id)
+
+    # --- published messages
+    def number(self) -> int:
+        """Return the sequence number of this master."""
+        return self.reign.number
+
+    def counts_vote(self, id: int, incarnation: int) -> bool:
+        """Return whether this incarnation of a peer votes."""
+        return self.members.is_voter(id, incarnation)
+
+    def note_serial(self, number: int, epoch: int, awaited: int, applied: int) -> None:
+        """See `Serials.note`."""
+        self.serials.note(number, epoch, awaited, applied)
+
+    def durable_promise(self) -> int:
+        """See `Serials.durable_promise`."""
+        return self.serials.durable_promise()
+
+    def last_serial(self) -> tuple[int, int]:
+        """See `Serials.last`."""
+        return self.serials.last()
 
     # --- the master's lease
     def may_read(self) -> bool:

@@ -145,6 +145,7 @@ class Peer:
     # Its promise to this replica.
     clock_known: bool = False  # the promise has arrived, with its wall clock
     clock_ahead_ms: int = 0  # how far that clock is ahead of the time since boot here
+    serial: tuple[int, int, int] = field(default=(0, 0, 0), kw_only=True)  # its SerialRecord; zeroes: it had none
     repeat_number: int = 0  # sequence number of the promise that it repeats after a reconnect
     repeat_from: int = 0  # last entry received when the current repetition began
     repeat_before: int = 0  # last entry received when the previous repetition began

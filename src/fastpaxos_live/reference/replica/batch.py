@@ -3,13 +3,13 @@
 from collections.abc import Callable
 
 from ...codec.frames import value_encode, value_header
-from ...codec.ops import op_encode, op_size
+from ...codec.ops import op_encode, op_has, op_size
 from ...spec.formats import EPOCH, FEATURE_VERSIONS, FEATURES, MEMBERS, NOOP, OPERATIONS, VALUE_BYTES
-from ...spec.levels import LEVEL_LAG, LEVEL_PRIMARY_ORDER, LEVEL_WATCHES
+from ...spec.levels import LEVEL_LAG, LEVEL_PRIMARY_ORDER, LEVEL_RECEIPTS, LEVEL_WATCHES
 from ...spec.limits import FLIGHT_BYTES_MAX, LEFT_BY_WRITES, PACED_BYTES_MAX, SCRIPTS_PACE_US, SHOWN_AHEAD_MS
-from ...spec.operations import CLOCK_LAG, OP_CLOCK
+from ...spec.operations import CLOCK_LAG, OP_CLOCK, PUBLISHES
 from ...spec.pushes import MARK_TRACKED
-from ..commands.apply import EPOCH_BYTES, epoch_fields, reads_expired, run
+from ..commands.apply import EPOCH_BYTES, epoch_fields, epoch_serial, reads_expired, run
 from ..commands.bounds import Growth
 from ..log.paxos import PaxosLog
 from ..store.databases import Databases
@@ -29,7 +29,7 @@ class Batches:
     ) -> None:
         self.config, self.clock, self.log, self.dbs = config, clock, log, dbs
         self.counts, self.replies = counts, replies
-        self._applier = Applier(dbs, replies.clients)
+        self._applier = Applier(dbs, replies.clients, replies.messages)
         self.open = Batch()
         self.in_flight: dict[int, Batch] = {}  # by instance
         self.flight_memory = 0  # bytes by which these may enlarge the store
@@ -138,7 +138,9 @@ class Batches:
         """Return the log entry that begins the epoch of a new master."""
         payload = number.to_bytes(EPOCH_BYTES, "little") + FEATURES.to_bytes(8, "little")
         self._owes_lag, self._lag_at = self.clock.lag_ms > 0 and self.log.level() < LEVEL_LAG, 0
-        if self.clock.lag_ms and not self._owes_lag:
+        if (last := self.log.last_serial())[0] and self.log.level() >= LEVEL_RECEIPTS:
+            payload += b"".join(field.to_bytes(8, "little") for field in (self.clock.lag_ms, *last))
+        elif self.clock.lag_ms and not self._owes_lag:
             payload += self.clock.lag_ms.to_bytes(8, "little")
         return value_encode(self.config["cell_id"], self.clock.stamp_ms(), 0, 0, EPOCH, payload)
 
@@ -163,7 +165,7 @@ class Batches:
                 self._apply_with_hooks(value, batch)
                 batch = None
             else:
-                publish, dbs.publish = dbs.publish, None
+                publish, dbs.publish = dbs.publish, self.replies.messages.take_logged
                 self._applier.apply(value, clock.time_ms)
                 dbs.publish = publish
         elif dbs.level >= LEVEL_PRIMARY_ORDER:  # it may have displaced a batch, on which later ones rely
@@ -186,6 +188,7 @@ class Batches:
             shared.created.begin(shared.stamp)
         else:
             shared.created.forget_watched()
+        self.replies.messages.open_epoch(epoch_serial(payload))
 
     def _apply_with_hooks(self, value: bytes, batch: Batch) -> None:
         at, replies = VALUE_BYTES, self.replies
@@ -197,8 +200,8 @@ class Batches:
                 client.write(replies.local.renewed(command, data))
             elif kind == SCRIPT_HOOK:
                 at = self._apply_script(client, command, data, value, at)
-            elif kind == LATE_READ_HOOK and not self.log.serving():
-                client.write(ERR_NOT_DONE[MASTER_CHANGED])  # it may have come after another master served newer values
+            elif not self.log.serving() and (kind == LATE_READ_HOOK or op_has(data, PUBLISHES)):
+                client.write(ERR_NOT_DONE[MASTER_CHANGED])  # another master may have newer values, or later messages
             else:  # the same may hold for a late read, if the lease has ended
                 replies.read(client, command, data, self.clock.time_ms, hold=kind == LATE_READ_HOOK)
             client.pending -= 1

@@ -335,6 +335,8 @@ class Client:
     hooked_reads: int = 0  # reads hooked since the last time without hooks
     batch: "Batch | None" = None  # the batch with its last hook; None without hooks
     held_since: int = 0  # when the lease check of a held reply first failed; 0: it has not
+    awaited_serial: int = field(default=0, kw_only=True)  # of the frame with its last message, while its reply is held
+    reads_before_frame: bool = field(default=False, kw_only=True)  # so the receipts for that confirm its reads, too
     last_reply: bytes = b""  # a protocol error, to be sent after the replies to all earlier requests
     # Its pipeline: all that it has sent since it last had a reply to each request (replies.py).
     writes: int = field(default=0, kw_only=True)  # requests of the pipeline that have an effect, or may still have one

@@ -33,6 +33,8 @@ class Pause:
         """Help the requests under way to their end; return whether none is left."""
         if self.log.serving() and (self.batches.open.hooks or self.batches.in_flight or self.replies.held):
             return False
+        if self.log.serving() and not self.replies.messages.have_arrived():
+            return False
         unsettled = [client for client in self.clients.by_id() if not self._settle_stream(client)]  # a master's, too
         return not unsettled
 

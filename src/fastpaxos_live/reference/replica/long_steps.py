@@ -25,6 +25,7 @@ class LongSteps:
         self._wait_us = min(self.us_max + max(config.get("patience_us", 0), config["lease_us"]), SPAN_US_MAX)
         self.phase = NONE
         self.count = 0  # runs so far
+        self._has_run = False  # its request has run here, so that is not what may end this master
         self._begun_at = self._renew_at = self._rests_until = 0
         self._instance = 0  # of its entry, from the turn after the run on
         self._applied_at = 0  # when that entry was applied here
@@ -38,12 +39,12 @@ class LongSteps:
 
     def announce(self) -> None:
         """Begin one. The request may run in the next turn, when the announcement has left."""
-        self.phase, self._begun_at = ANNOUNCED, self._clock.now
+        self.phase, self._begun_at, self._has_run = ANNOUNCED, self._clock.now, False
         self._renew()
 
     def note_run(self) -> None:
         """Note that the request has run, before its entry is proposed."""
-        self.count += 1
+        self.count, self._has_run = self.count + 1, True
         self._await_entry()
 
     def turn(self) -> None:
@@ -60,7 +61,7 @@ class LongSteps:
     def inherit(self) -> None:
         """End a turn. A successor goes on with an unfinished step: BUSY must leave with the entry that it proposes."""
         if self.phase != APPLYING and self._log.inherits_long_step() and self.are_possible():
-            self._begun_at = self._clock.now
+            self._begun_at, self._has_run = self._clock.now, False
             self._await_entry()
 
     def wakeup(self) -> int:
@@ -90,7 +91,7 @@ class LongSteps:
 
     def _renew(self) -> None:
         self._renew_at = self._clock.now + self._beat_us
-        self._log.announce(self._wait_us)
+        self._log.announce(self._wait_us, self._has_run)
 
     def _end(self) -> None:
         self.phase = NONE

@@ -10,6 +10,7 @@ from typing import NamedTuple
 from ...codec.ops import op_code, op_decode, op_encode, op_has, op_places, op_size
 from ...codec.reply import OK, null_array
 from ...spec.formats import ITEM_BYTES, MARK_BYTES, VALUE_BYTES, MarkRecord, packing
+from ...spec.levels import LEVEL_RECEIPTS
 from ...spec.limits import BATCH_REPLIES_MAX, LOGGED_REPLY_BYTES_MAX, OWN_REPLIES_BYTES_MAX
 from ...spec.operations import COST_MAX, OP_MARKS, PUBLISHES
 from ..commands.apply import run
@@ -18,6 +19,7 @@ from ..commands.reply_bounds import reply_bound
 from ..store.databases import Databases
 from . import connection as machine
 from .client import KEPT_ECHO, KEPT_TESTED, KEPT_WATCH, Batch, Client, Clients
+from .messages import Messages
 from .replies import ERR_NOT_DONE, MASTER_CHANGED
 
 _RECORD = packing(MarkRecord)
@@ -57,11 +59,11 @@ def mark_write(batch: Batch, client: Client, at: int) -> None:
     batch.marked_until = len(batch.body)
 
 
-def mark_script(batch: Batch, client: Client, at: int, reply: bytes) -> None:
+def mark_script(batch: Batch, client: Client, at: int, reply: bytes, level: int) -> None:
     """Mark the operations from `at` on, which a script has made. They don't show its reply."""
     writes = bytes(batch.body[at:])
-    publishes = any(_publishes(writes, place) for place in op_places(writes, 0))
-    _add(batch, _next_mark(client, at, 0), _UNKNOWN if publishes or len(reply) > LOGGED_REPLY_BYTES_MAX else reply)
+    is_unsure = any(_is_unsure(writes, place, level) for place in op_places(writes, 0))
+    _add(batch, _next_mark(client, at, 0), _UNKNOWN if is_unsure or len(reply) > LOGGED_REPLY_BYTES_MAX else reply)
 
 
 def marks_of(batch: Batch) -> bytes:
@@ -69,17 +71,17 @@ def marks_of(batch: Batch) -> bytes:
     return op_encode(OP_MARKS, 0, 0, batch.marks) if batch.marks else b""
 
 
-def _publishes(operations: bytes, at: int) -> bool:
-    # The messages may have died with the master, and no reply could say so.
-    return op_has(operations[at : at + op_size(operations, at)], PUBLISHES)
+def _is_unsure(operations: bytes, at: int, level: int) -> bool:
+    # Whether the write has messages that may have died with the master, which no reply could say.
+    return level < LEVEL_RECEIPTS and op_has(operations[at : at + op_size(operations, at)], PUBLISHES)
 
 
 # --- at the origin
 class Applier:
     """Applies the entries of other masters, and makes the replies that this replica's clients still wait for."""
 
-    def __init__(self, dbs: Databases, clients: Clients) -> None:
-        self.dbs, self.clients = dbs, clients
+    def __init__(self, dbs: Databases, clients: Clients, messages: Messages) -> None:
+        self.dbs, self.clients, self.messages = dbs, clients, messages
         self.read_bytes = self.read_cost = 0  # bounds of the reads that have run within the current entry
 
     def apply(self, value: bytes, time_ms: int) -> None:
@@ -116,8 +118,10 @@ class Applier:
         for request in range(mark.request, mark.request + mark.writes):
             if at == len(value):
                 break
-            output = bytearray() if request >= known and not _publishes(value, at) else None
+            output = bytearray() if request >= known and not _is_unsure(value, at, self.dbs.level) else None
+            self.messages.is_asked = output is not None
             run(self.dbs, value, at, time_ms, client.resp, output)
+            self.messages.is_asked = False
             if request >= known:
                 stream.settle(_UNKNOWN if output is None else bytes(output))
             at += op_size(value, at)

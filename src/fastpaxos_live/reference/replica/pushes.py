@@ -1,21 +1,16 @@
 """Pushes, and the notices from which the driver makes them (docs/internals/pushes.md).
 
 Messages, changes and the operations of tracked connections reach the driver in one queue, in the order in which they
-happened here. Messages go from the master to all peers, outside of the log.
+happened here. messages.py brings the messages here.
 """
 
 from collections import deque
 from collections.abc import Callable
 
-from ...codec.check import sound_size
-from ...codec.frames import Frame
-from ...codec.ops import op_decode, op_encode, op_places, op_size
+from ...codec.ops import op_decode, op_places, op_size
 from ...interfaces import Notice
 from ...spec import pushes as spec
 from ...spec.errors import ERR_CALL
-from ...spec.formats import PUBLISHED
-from ...spec.limits import REPLICAS_MAX
-from ...spec.operations import OP_PUBLISH, PUBLISHES
 from ..commands.request import CALL, READ, REPLY, WRITE, may_call
 from ..log.paxos import PaxosLog
 from ..store.databases import Databases
@@ -24,7 +19,7 @@ from .client import Client, Clients, Scheduler, is_malformed
 
 
 class Pushes:
-    """The notices and the messages of one replica."""
+    """The notices of one replica."""
 
     def __init__(self, log: PaxosLog, dbs: Databases, clients: Clients, scheduler: Scheduler) -> None:
         self.log, self.dbs, self.clients, self.scheduler = log, dbs, clients, scheduler
@@ -32,11 +27,7 @@ class Pushes:
         self.has_subscribers = False  # at this replica
         self.notices: deque[Notice] = deque()
         self.bytes = 0  # of the notices
-        self.outbox = bytearray()  # messages for the peers, as operations
-        self.outbox_epoch = 0  # the epoch of these messages
-        self.serial = 0  # of the last frame that was sent in that epoch
-        self.remind_at = 0  # when to repeat it
-        self.newest = 0, 0  # epoch and serial of the newest messages that were taken here
+        self.relays = 0  # at least the number of NOTICE_RELAY in this replica's last epoch as master
         self._held: deque[tuple[int, bytes]] = deque()  # messages, each with the revision of the users that it awaits
         self._held_bytes = 0
         self.users_revision: Callable[[], int]  # the replica sets it
@@ -44,16 +35,11 @@ class Pushes:
         self.announces_until = 0  # until then they learn of it at once in any case, since clients wait there
         self.has_new_epoch = False  # they learn of it at once in this turn: their streams wait for the epoch
         self.announced = 0  # the last instance for which they did
-        dbs.publish = self.publish
 
     def end_turn(self, now: int) -> None:
-        """Queue the changes, and send the messages: they go before the replies to their publishers, on one channel."""
+        """Queue the changes, and announce the last commit if somebody waits for it."""
         log = self.log
         self.take_changes()
-        self.send()
-        if now >= self.remind_at:
-            self.remind_at = now + spec.REMIND_US
-            self._remind()
         announces = self.announces or now < self.announces_until or self.has_new_epoch
         self.has_new_epoch = False
         if announces and log.serving() and self.announced < log.applied() == log.proposed():
@@ -76,6 +62,7 @@ class Pushes:
         if self.bytes + _size(notice) > spec.NOTICES_BYTES_MAX and self.notices:
             self.notices.clear()
             self.bytes = 0
+            self.relays += 1  # the driver skips one for the other cells
             self._add(Notice(spec.NOTICE_LOST, spec.NOBODY_ID, spec.LOST_IN_QUEUE, 0, b"", b""))
         self.notices.append(notice)
         self.bytes += _size(notice)
@@ -146,87 +133,22 @@ class Pushes:
         self.scheduler.spent += work  # it shortens the turn, but is the driver's effort
         return receivers
 
-    def publish(self, channel: bytes, message: bytes, flags: int) -> int:
-        """Send a message to all replicas, and return `count`."""
-        epoch = self.dbs.shared.epoch
-        if epoch != self.outbox_epoch or len(self.outbox) >= spec.MESSAGES_BYTES:
-            self.send()
-        if epoch != self.outbox_epoch:
-            self.outbox_epoch, self.serial = epoch, 0
-        self.outbox += op_encode(OP_PUBLISH, flags, 0, [(channel, message)])
-        if epoch >= self.newest[0]:
-            self.newest = epoch, 0
-            self._note_message(channel, message, flags)
-        else:
-            self.lose(spec.LOST_ON_THE_WAY)
-        if self.dbs.shared.cluster.map and not flags:
-            self._add(Notice(spec.NOTICE_RELAY, spec.NOBODY_ID, 0, 0, channel, message))
-        return self.count(channel, flags)
-
-    def skip(self) -> None:
-        """Leave out a serial number, so that each peer finds a gap, and close the subscribers here."""
-        self.send()
-        if (epoch := self.dbs.shared.epoch) != self.outbox_epoch:
-            self.outbox_epoch, self.serial = epoch, 0
-        if epoch >= self.newest[0]:
-            self.newest = epoch, 0
-        self.serial += 1
-        self._remind()
-        self.lose(spec.LOST_BETWEEN_CELLS)
+    def note_relay(self, channel: bytes, message: bytes) -> None:
+        self.relays += 1
+        self._add(Notice(spec.NOTICE_RELAY, spec.NOBODY_ID, 0, 0, channel, message))
 
     def _note_messages(self, messages: bytes) -> None:
         for at in op_places(messages, 0):
             _, flags, _, [(channel, message)] = op_decode(messages, at)
-            self._note_message(channel, message, flags)
+            self.note_message(channel, message, flags)
 
-    def _note_message(self, channel: bytes, message: bytes, flags: int) -> None:
+    def note_message(self, channel: bytes, message: bytes, flags: int) -> None:
         if self.has_subscribers:
             self.take_changes()
             self._add(Notice(spec.NOTICE_MESSAGE, spec.NOBODY_ID, flags, 0, channel, message))
 
-    def send(self) -> None:
-        """Send the messages that were collected."""
-        if not self.outbox:
-            return
-        self.serial += 1
-        self._send_outbox()
-        self.outbox.clear()
-
-    def _remind(self) -> None:
-        # No later frame would show that the last ones were lost. A heartbeat can't: it overtakes them.
-        if self.serial and self.outbox_epoch == self.newest[0]:
-            self._send_outbox()
-
-    def _send_outbox(self) -> None:
-        revision = self.users_revision()
-        frame = self.log.frame(
-            PUBLISHED, number=self.outbox_epoch, instance=self.serial, extra=revision, payload=bytes(self.outbox))
-        for peer in range(1, REPLICAS_MAX + 1):
-            if self.log.is_open(peer, 1):
-                self.log.send(peer, 1, frame)
-
-    def on_frame(self, frame: Frame) -> bool:
-        """Take the messages of a master; return False if no replica sends such a frame."""
-        at, payload = 0, frame.payload
-        while at < len(payload):
-            if not (size := sound_size(payload, at, PUBLISHES, {})):
-                return False
-            at += size
-        if self._shows_gap(frame):
-            self.lose(spec.LOST_ON_THE_WAY)
-        # Those of an earlier master may come late. They are dropped, since their publishers may have gone on.
-        if (frame.number, frame.instance) > self.newest:
-            self.newest = frame.number, frame.instance
-            self._take(frame.extra, payload)
-        return True
-
-    def _shows_gap(self, frame: Frame) -> bool:
-        epoch, serial = self.newest
-        if frame.number < epoch:
-            return bool(frame.payload)
-        return frame.instance > (serial if frame.number == epoch else 0) + bool(frame.payload)
-
-    def _take(self, revision: int, messages: bytes) -> None:
+    def take(self, revision: int, messages: bytes) -> None:
+        """Queue messages as soon as the users have that revision."""
         if not messages or not self.has_subscribers:
             return
         if not self._held and revision <= self.users_revision():

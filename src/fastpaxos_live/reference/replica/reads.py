@@ -140,13 +140,16 @@ class Reads:
         """
         log, now = self.log, self.clock.now
         covered = not self.config.get("quorum_reads", False) and log.may_read()
-        held, self.replies.held = self.replies.held, []
+        held, self.replies.held, wants_beat = self.replies.held, [], False
         for client in held:
             if client.sending != machine.SENDING_HELD or client.connection == machine.CONNECTION_GONE:
                 continue
-            if not covered and not client.held_since:
+            is_published = not client.awaited_serial or self.replies.messages.is_confirmed(client)
+            if not (covered and is_published) and not client.held_since:
                 client.held_since = now
-            if covered or log.confirmed(client.held_since):
+            is_current = client.reads_before_frame or covered or log.confirmed(client.held_since)
+            if is_current and is_published:
+                client.awaited_serial, client.reads_before_frame = 0, False
                 machine.connection_covered(client)
                 self.clients.touch(client)
                 if client.connection == machine.CONNECTION_WAITING:
@@ -155,9 +158,10 @@ class Reads:
                 self.replies.end(client, machine.connection_hears(client), self.admission.deadlines.reason_for(client))
             else:
                 self.replies.held.append(client)
+                wants_beat |= not is_current
         # If the last early heartbeat is confirmed, the replies that still wait came after it.
         beat_at = self.early_beat_at
-        if self.replies.held and (now >= beat_at + self.config["beat_us"] // 4 or log.confirmed(beat_at)):
+        if wants_beat and (now >= beat_at + self.config["beat_us"] // 4 or log.confirmed(beat_at)):
             self.early_beat_at = now
             log.tick(nudge=True)
 

@@ -17,7 +17,7 @@ from ..store.databases import Databases
 from . import connection as machine
 from .client import LITERAL_HOOK, Client, Clients, Scheduler
 from .local import Local
-from .pushes import Pushes
+from .messages import Messages
 
 HOOK_BYTES = 32  # size of a hook, without its reply
 
@@ -37,8 +37,8 @@ ERR_UNKNOWN = tuple(b"-UNKNOWN %b, it is not known whether this was done\r\n" % 
 class Replies:
     """The replies of one replica to its clients, forwarded ones included."""
 
-    def __init__(self, dbs: Databases, clients: Clients, scheduler: Scheduler, pushes: Pushes) -> None:
-        self.dbs, self.pushes = dbs, pushes
+    def __init__(self, dbs: Databases, clients: Clients, scheduler: Scheduler, messages: Messages) -> None:
+        self.dbs, self.messages, self.pushes = dbs, messages, messages.pushes
         self.clients = clients
         self.scheduler = scheduler
         self.local = Local()
@@ -99,11 +99,12 @@ class Replies:
         if is_replica(self.dbs):
             time_ms = shared.time_ms = self.stamp_ms()
         self.dbs.is_lone_read = op_code(data, 0) not in CONTAINERS
+        self.messages.reader = client
         is_answered = self.execute(client, command, data, 0, data[op_size(data, 0) :], time_ms)
-        shared.time_ms, self.dbs.is_lone_read = log_ms, False
+        shared.time_ms, self.dbs.is_lone_read, self.messages.reader = log_ms, False, None
         if is_answered:
             client.counts.reads += 1
-            if hold:
+            if hold or client.awaited_serial > self.messages.serial:
                 self.hold(client)
 
     def hold(self, client: Client) -> None:

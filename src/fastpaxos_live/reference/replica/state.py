@@ -9,7 +9,7 @@ from functools import partial
 
 from ...codec.frames import Frame, value_header, value_level
 from ...codec.times import shifted
-from ...spec.formats import COMPARE, PUBLISHED, STREAM_WATCHES
+from ...spec.formats import COMPARE, PUBLISHED, RECEIPT, STREAM_WATCHES
 from ...spec.levels import LEVEL_MAX
 from ...spec.limits import FEED_BYTES, WORK_MAX
 from ...spec.operations import SCRIPT_COST_MAX
@@ -31,6 +31,7 @@ from .follower_reads import FollowerReads
 from .forward import Forwarding
 from .futile import Futile
 from .handover import Pause
+from .messages import Messages
 from .pushes import Pushes
 from .reads import Reads
 from .replies import MASTER_CHANGED, Replies
@@ -63,7 +64,8 @@ class ReplicaState:
         dbs.lone_reply_max = 2 * clients.value_bytes_max
         self.scheduler = scheduler = Scheduler(config.get("work_max", WORK_MAX))
         self.pushes = Pushes(log, dbs, clients, scheduler)
-        self.replies = replies = Replies(dbs, clients, scheduler, self.pushes)
+        self.messages = Messages(clock, log, dbs, self.pushes)
+        self.replies = replies = Replies(dbs, clients, scheduler, self.messages)
         replies.local.log = log
         self.batches = batches = Batches(config, clock, log, dbs, counts, replies)
         self.forwarding = forwarding = Forwarding(clock, log, clients, scheduler, replies)
@@ -149,6 +151,7 @@ class ReplicaState:
         self.limits.evict()
         if self.replies.held:
             self.reads.release()
+        self.messages.end_turn()
         self.pushes.end_turn(self.times.now)
         self.forwarding.send()
         if self.log.awaits_quiet() and self.pause.settle():
@@ -259,7 +262,9 @@ class ReplicaState:
         if frame.type == STREAM_WATCHES:
             return self.pause.on_frame(peer, frame)
         if frame.type == PUBLISHED:
-            return self.pushes.on_frame(frame)
+            return self.messages.on_frame(peer, frame)
+        if frame.type == RECEIPT:
+            return self.messages.on_receipt(peer, frame)
         if frame.type != COMPARE:
             return self.forwarding.on_frame(peer, frame)
         self.comparing.on_frame(peer, frame)

@@ -7,6 +7,7 @@ from hmac import compare_digest
 from ...codec.users import Grant, command_of, demand_of
 from ...config.logins import hash_of, login_of
 from ...host.cluster.agent import Agent
+from ...host.pushes.channels import SENTINEL_CHANNELS
 from ...host.runtime import Runtime
 from ...interfaces import ReplicaDriver
 from ...spec import rights as spec
@@ -32,13 +33,6 @@ REASONS = {
     spec.DENIED_KEY: "key",
     spec.DENIED_COST: "key",
     spec.DENIED_CHANNEL: "channel",
-}
-# The channels and patterns to which libraries subscribe at a Sentinel. A request with one that is not allowed fails as
-# a whole, so this also has events that no replica announces. node-redis leaves out one sign.
-SENTINEL_CHANNELS = frozenset([b"switch-master"]) | {
-    sign + event
-    for sign in (b"+", b"-", b"[-+]", b"[+-]")
-    for event in b"switch-master slave sentinel sdown odown slave-reconf-done replica-reconf-done".split()
 }
 _ASKS_FOR_MASTER = [b"SENTINEL", b"GET-MASTER-ADDR-BY-NAME", b""]
 

@@ -33,6 +33,7 @@ OPCODE_LEVELS |= dict.fromkeys((*range(102, 108), 206), 3)  # on the deadlines o
 OPCODE_LEVELS |= {59: 3, 62: 3, 208: 3}  # EVICT, CLUSTER and FOLLOW
 OPCODE_LEVELS |= {209: 4}  # CLOCK
 _LAG_LEVEL = 6
+_SERIAL_LEVEL = 8
 _MARKS_LEVEL = 3
 
 _HIGHEST = max(FORMAT_LEVELS.values())
@@ -59,7 +60,7 @@ def level_of_value(value: bytes) -> int:
     """Return the level that a program needs for a log entry."""
     count, kind = _VALUE.unpack_from(value)
     if kind == EPOCH and len(value) > VALUE_BYTES + 16:
-        return _LAG_LEVEL
+        return _SERIAL_LEVEL if len(value) > VALUE_BYTES + 24 else _LAG_LEVEL
     if kind != OPERATIONS:
         return max(1, count & 0xFFFF) if kind == MEMBERS else 1
     level, at = 1, VALUE_BYTES

@@ -77,7 +77,7 @@ class Model:
 
     def note_lag(self, header: Value, value: bytes) -> None:
         """Count the bound of a lag in an epoch's entry as a write."""
-        self.stamp += header.kind == EPOCH and len(value) > VALUE_BYTES + 16
+        self.stamp += header.kind == EPOCH and any(value[VALUE_BYTES + 16 : VALUE_BYTES + 24])
 
     def _with_hidden_fields(self) -> list[bytes]:
         # In the order of their removal.

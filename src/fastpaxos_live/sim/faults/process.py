@@ -30,6 +30,27 @@ def crash(ctx: FaultContext) -> str | None:
     return f"replica {node.id}"
 
 
+def crash_publishing(ctx: FaultContext) -> str | None:
+    """Hold up the master's second channel to some replicas, then kill it, so that these never get its last messages."""
+    master, world = ctx.master(), ctx.world
+    if master is None or len(ctx.nodes()) == 1:
+        return None
+    others = [node.id for node in ctx.others(master)]
+    deaf, time = sorted(ctx.random.sample(others, ctx.random.randint(1, len(others)))), ctx.leases(0.1, 0.6)
+    conns = [conn for id in deaf if (conn := world.network.live.get((min(id, master.id), max(id, master.id), 1)))]
+    for conn in conns:
+        conn.arrival[conn.other(master.id)] = max(conn.arrival[conn.other(master.id)], world.now + time + 1)
+
+    def kill() -> None:
+        if world.faulty:
+            for conn in conns:
+                world.network.close(conn)
+            _kill(ctx, master)
+
+    world.after(time, kill)
+    return f"master {master.id} in {time} us, unheard by {deaf}"
+
+
 def sigterm(ctx: FaultContext) -> str | None:
     """Stop a replica cleanly; it restarts sooner or later."""
     node = ctx.target()
@@ -231,5 +252,5 @@ def drift(ctx: FaultContext) -> str:
 
 KINDS: tuple[Fault, ...] = (
     crash, sigterm, outage, crash_sending, crash_all, quick_restart, pause, vm_pause, stall, slow_disk, wall_jump,
-    wall_wrong, drift, stall_holder, walls_set, throttle, blackout, kill_client,
+    wall_wrong, drift, stall_holder, walls_set, throttle, blackout, kill_client, crash_publishing,
 )  # fmt: skip

@@ -11,9 +11,12 @@ from random import Random
 from typing import TYPE_CHECKING, Any
 
 from ...reference.replica.clock import CLOCK_BOUND_MS
+from ...spec.levels import LEVEL_RECEIPTS
+from ...spec.pushes import REMIND_US
 from ..cell.link import Error, Link, decode, encode
+from ..checks.handover import check_unnoticed
 from ..checks.invariants import Violation
-from ..checks.messages import Messages, Published
+from ..checks.messages import Messages, Published, Subscription
 from ..checks.requests import FOREVER, Request
 from ..checks.times import Reading, Readings
 
@@ -114,6 +117,9 @@ class Pushed:
     def step(self) -> None:
         """Do something, when all requests are answered."""
 
+    def check(self) -> None:
+        """Raise Violation if it lacks something by now. This is also called when a run ends."""
+
     def take_push(self, value: Any, is_push: bool) -> bool:
         """Take a value if it is no reply."""
         return False
@@ -134,7 +140,8 @@ class Publisher(Pushed):
     def _requests(self) -> list[tuple[tuple[bytes, ...], Reader]]:
         self._number += 1
         form, text = self.random.randrange(6), b"%d.%d" % (self.id, self._number)
-        message = Published(text, (self.id, self.connection), self._number, self.world.now, is_logged=form >= 3)
+        message = Published(
+            text, (self.id, self.connection), self._number, self.world.now, form >= 3, self._has_receipts())
         self.messages.ask(message)
         publish, reader = (b"PUBLISH", CHANNEL, text), partial(self._on_reply, message)
         if form < 2:
@@ -144,9 +151,14 @@ class Publisher(Pushed):
         queued = [(b"MULTI",), *([(b"DEL", NO_KEY)] if message.is_logged else []), publish]
         return [*((words, _ignore) for words in queued), ((b"EXEC",), reader)]
 
+    def _has_receipts(self) -> bool:
+        replica = self.link.node.replica
+        return replica is not None and replica.levels().current >= LEVEL_RECEIPTS
+
     def _on_reply(self, message: Published, reply: object) -> None:
         if not isinstance(reply, Error):
-            message.is_answered, message.is_sure = True, self.world.is_settled(message.asked)
+            message.is_sure = self.world.is_settled(message.asked)
+            self.messages.confirm(message, self.world.now)
             self.world.count("published")
         elif not reply.startswith(b"UNKNOWN"):
             self.messages.refuse(message)
@@ -158,33 +170,48 @@ class Subscriber(Pushed):
     def __init__(self, world: "World", id: int, messages: Messages) -> None:
         super().__init__(world, id, messages)
         self.resp = self.random.choice((2, 3))
-        self._since: dict[bytes, int] = {}  # by subscription: when it was confirmed
+        self._subscriptions: dict[bytes, Subscription] = {}  # that are confirmed
+        self._has_got = False  # a message, on this connection
         self._last: dict[bytes, dict[tuple[int, int], int]] = {}
 
     def begin(self) -> None:
-        self._since, self._last = {}, {CHANNEL: {}, PATTERN: {}}
+        self._subscriptions, self._last = {}, {CHANNEL: {}, PATTERN: {}}
+        self._has_got = False
         self._toggle(CHANNEL)
 
     def step(self) -> None:
+        self.check()
         if self.random.random() < 0.1:
             self._toggle(self.random.choice((CHANNEL, PATTERN)))
 
+    def check(self) -> None:
+        if self.link is not None and not self.readers:
+            before = self.world.now - 2 * REMIND_US - self.world.plan.lease_us
+            for subscription in self._subscriptions.values():
+                self.messages.check_arrived(subscription, before, partial(self.world.is_settled, before))
+
+    def on_closed(self, link: Link) -> None:
+        if link is self.link and self._has_got and not self.readers:  # else it may have left, or its replica is new
+            check_unnoticed(self.world, link, "a closed subscription")
+        super().on_closed(link)
+
     def _toggle(self, name: bytes) -> None:
-        command = b"P" * (name == PATTERN) + b"UN" * (name in self._since) + b"SUBSCRIBE"
+        command = b"P" * (name == PATTERN) + b"UN" * (name in self._subscriptions) + b"SUBSCRIBE"
         self.ask(((command, name), partial(self._on_confirmed, name)))
 
     def _on_confirmed(self, name: bytes, reply: object) -> None:
-        if self._since.pop(name, None) is None:
-            self._since[name] = self.world.now
+        if self._subscriptions.pop(name, None) is None:
+            self._subscriptions[name] = self.messages.subscribe(self.world.now)
         self.must(reply)
 
     def take_push(self, value: Any, is_push: bool) -> bool:
         if not isinstance(value, list) or value[0] not in (b"message", b"pmessage"):
             return False
-        if value[1] not in self._since:
+        if (subscription := self._subscriptions.get(value[1])) is None:
             raise Violation(f"client {self.id} gets a message without a confirmed subscription: {value!r:.80}")
         gapless_since = self.world.elected[-1][0] if self.world.elected else FOREVER
-        self.messages.receive(value[-1], self.world.now, self._since[value[1]], self._last[value[1]], gapless_since)
+        self.messages.receive(value[-1], self.world.now, subscription, self._last[value[1]], gapless_since)
+        self._has_got = True
         self.world.count("message_received")
         return True
 

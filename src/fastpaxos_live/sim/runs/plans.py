@@ -35,7 +35,7 @@ NOT_IN_SWARM = frozenset((
     "zero_end", "upgrade", "downgrade", "finish", "first_start", "wipe_majority", "change_members", "disturb_change",
     "oversleep", "removed_returns", "cut_followers", "hang_follower", "stall_holder", "hidden_rollback", "late_nack",
     "walls_set", "throttle", "retune", "power_retuned", "blackout", "kill_client", "trial", "zero_tail",
-    "zero_after_power", "stale_value", "fall_behind", "lose_cache",
+    "zero_after_power", "stale_value", "fall_behind", "lose_cache", "crash_publishing",
 ))  # fmt: skip
 NOT_IN_BASIC = frozenset(("disk_hang", "wall_wrong"))
 DRAWN = tuple(kind for kind in FAULTS if kind not in NOT_IN_SWARM)
@@ -82,6 +82,8 @@ def draw_plan(random: Draws) -> Plan:
         plan = _with_new(plan)
     if random.happens("pushes", PUSHES_SHARE):
         plan = replace(plan, pushes_us=40_000)
+        if "crash" in plan.faults:
+            plan.faults["crash_publishing"] = plan.faults["crash"]
     if random.happens("slips", _SLIPS_SHARE):
         plan = replace(plan, slips=6)
     if random.happens("collections", COLLECTIONS_SHARE):
@@ -626,11 +628,17 @@ def _reset_plan(random: Draws) -> Plan:
     return replace(_draw_mix(random, {3: 1}, DRAWN), faults={"reset": 200_000})
 
 
+def _unheard_plan(random: Draws) -> Plan:
+    faults = {"crash_publishing": 700_000} | random["more faults"].choice(({}, {"quick_restart": 700_000}))
+    return replace(failover_plan(random), replicas=random["replicas"].choice((3, 3, 5)), faults=faults,
+                   drift_ppm=(0,) * 5, wall_offset_ms=(0,) * 5)  # fmt: skip
+
+
 @by_name
 def pushes_plan(random: Draws) -> Plan:
     """Draw a plan with publishers, subscribers and caching clients, among changes of master and late frames."""
-    plan = random["under pushes"].choice(
-        (failover_plan, failover_plan, lossy_plan, hand_over_plan, restart_plan, _reset_plan))(random)
+    plans = failover_plan, failover_plan, lossy_plan, hand_over_plan, restart_plan, _reset_plan, *[_unheard_plan] * 3
+    plan = random["under pushes"].choice(plans)(random)
     return replace(plan, clients=min(plan.clients, 3), readers=0, pushes_us=random["pushes_us"].choice((8000, 20_000)))
 
 

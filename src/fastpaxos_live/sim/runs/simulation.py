@@ -485,6 +485,8 @@ class Simulation:
         if problem := problem or self._check_state(log.model) or self._check_feed(log) or self._search(history):
             raise Violation(problem)
         self.messages.check_log(log.published)
+        for client in self.pushed:
+            client.check()
         for backup in self.backups:
             check_backup(self, backup, log)
 

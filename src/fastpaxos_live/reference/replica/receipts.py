@@ -1,0 +1,71 @@
+"""Receipts: a message that is in no log entry is confirmed once a majority knows its serial number.
+
+A receipt counts if its sender had promised just the master's number. Each later promise of that replica then names the
+serial number (log/serials.py). docs/internals/pushes.md has the argument.
+"""
+
+from ...codec.frames import Frame
+from ...spec.formats import RECEIPT
+from ...spec.limits import REPLICAS_MAX
+from ..log.paxos import PaxosLog
+
+
+class Receipts:
+    """Those that one replica collects as master, and the one that it owes."""
+
+    def __init__(self, log: PaxosLog) -> None:
+        self.log, self._me = log, log.given_settings().replica
+        self.number = 0  # at which it has served last; 0: that was below LEVEL_RECEIPTS
+        # Serial numbers of that epoch.
+        self.awaited = 0  # of the last frame that needs receipts; it may not have left yet
+        self.confirmed = 0  # of the last one that has them
+        self._taken = [0] * (REPLICAS_MAX + 1)  # by replica: of its last receipt
+        self._counted = [0] * (REPLICAS_MAX + 1)  # the same for the receipts that count
+        self._owed: tuple[int, int, int, int] | None = None  # the master with its number, the epoch, the serial number
+
+    # --- at the master
+    def begin_epoch(self) -> None:
+        self.awaited = self.confirmed = 0
+        self._taken = [0] * (REPLICAS_MAX + 1)
+
+    def begin_count(self, number: int) -> None:
+        """Count only new receipts: the master has another number, or other members."""
+        self.number, self._counted = number, [0] * (REPLICAS_MAX + 1)
+
+    def note_sent(self, applied: int, epoch: int) -> None:
+        """Note that all frames up to `awaited` have left."""
+        self.log.note_serial(self.log.promised(), epoch, self.awaited, applied)
+        self._count(self._me, self.awaited)
+
+    def on_frame(self, peer: int, frame: Frame) -> None:
+        """Take a receipt for this master's epoch."""
+        serial = min(frame.instance, self.awaited)
+        self._taken[peer] = max(self._taken[peer], serial)
+        if frame.sent == self.number and self.log.counts_vote(peer, frame.incarnation):
+            self._count(peer, serial)
+
+    def _count(self, id: int, serial: int) -> None:
+        counted = self._counted
+        counted[id] = max(counted[id], serial)
+        if serial > self.confirmed:
+            self.confirmed = max(self.confirmed, sorted(counted, reverse=True)[self.log.quorum() - 1])
+
+    def is_taken_by_all(self, serial: int) -> bool:
+        """Return whether each peer that is heard has had this frame, or found a gap."""
+        log = self.log
+        return all(id == self._me or self._taken[id] >= serial or not log.is_heard(id) for id in log.ids())
+
+    # --- at the others
+    def owe(self, peer: int, number: int, epoch: int, serial: int) -> None:
+        if self._owed is None or (epoch, serial) >= self._owed[2:]:
+            self._owed = peer, number, epoch, serial
+
+    def send(self) -> None:
+        """Send the receipt that is owed. A voter's waits for the promise with which it counts."""
+        if self._owed is None:
+            return
+        log, (peer, number, epoch, serial) = self.log, self._owed
+        promised = log.durable_promise()
+        if promised >= number or not log.incarnation():
+            log.send(peer, 1, log.frame(RECEIPT, number=epoch, instance=serial, sent=promised))
+            self._owed = None
