@@ -46,6 +46,7 @@ class Beside(StrEnum):
     """The systems that `peers` can compare with, as an option."""
 
     cell_alone = peers_run.ONE
+    leases = peers_run.LEASED
     redis_alone = "redis alone"
     valkey_alone = "valkey alone"
     redis = "redis"

@@ -126,13 +126,14 @@ def system(result: Result, key: str) -> str:
     """Return the name of a system in the manual's words. A result's keys name a cell after its core."""
     if key == "compiled alone":
         return "cell of 1"
-    return {"compiled": _cell(result), "reference": f"{_cell(result)}, reference core"}.get(key, key)
+    kinds = {"compiled": "", "reference": ", reference core", "compiled with leases": ", leases"}
+    return _cell(result) + kinds[key] if key in kinds else key
 
 
 def peer_title(run: Result, name: str) -> str:
     """Return the name of a system of `peers`, with its version."""
-    if name == "compiled":
-        return _cell(run)
+    if name in ("compiled", "compiled with leases"):
+        return system(run, name)
     version = run["settings"]["versions"].get(name, "")
     return "PySyncObj" if name == "pysyncobj" else TITLES.get(name) or version.rpartition(".")[0] or name
 

@@ -26,7 +26,7 @@ from ..report.latencies import latency_notes, latency_text
 from ..report.results import Row
 from ..report.tables import Parts, Printer, Table, rounds_text
 from ..systems import contestants, programs
-from ..systems.contestants import redis_server
+from ..systems.contestants import LEASED, redis_server
 
 CELL, REDIS = "compiled", "redis alone"
 SHARED = "Every write on disk; all processes and the load share this machine"
@@ -77,12 +77,14 @@ def counted_turns(
 
 
 @contextmanager
-def cell_and_redis(directory: Path, program: str = "redis-server") -> Iterator[Ports]:
-    """Run a cell of three and one Redis, both with every write on disk."""
+def cell_and_redis(directory: Path, program: str = "redis-server", with_leases: bool = False) -> Iterator[Ports]:
+    """Run a cell of three and one Redis, both with every write on disk, and perhaps a cell that reads by its lease."""
     with ExitStack() as stack:
-        cell = stack.enter_context(contestants.cell(directory / CELL, "cython"))
+        cells = {CELL: stack.enter_context(contestants.cell(directory / CELL, "cython")).port}
+        if with_leases:
+            cells[LEASED] = stack.enter_context(contestants.cell(directory / "leases", "cython", has_leases=True)).port
         alone = stack.enter_context(redis_server(directory / "redis", program=program))
-        yield {CELL: cell.port, REDIS: lambda: alone}
+        yield {**cells, REDIS: lambda: alone}
 
 
 def _with_processor_time(port: int, measure: Callable[[], Figures]) -> Figures:
@@ -119,8 +121,9 @@ def run(workload: Workload, rounds: int, seconds: float, redis: str, console: Co
     prepared: set[str] = set()
     drivers: dict[str, Driver] = {}
     label = f"{workload.name} {workload.shape}".strip() + f" at {workload.rate:,.0f}/s" * bool(workload.rate)
-    with results.workspace() as (directory, facts), Steps(2 * rounds, console) as step:
-        with cell_and_redis(directory, program.path) as ports:
+    reads = not all(request.may_write for request in workload.requests)
+    with results.workspace() as (directory, facts), Steps((2 + reads) * rounds, console) as step:
+        with cell_and_redis(directory, program.path, with_leases=reads) as ports:
             found = in_turns(ports, label, measure, rounds, step)
     row = {"load": label, "results": found, "ratios": {REDIS: found[CELL]["rps"] / found[REDIS]["rps"]}}
     settings = {"rounds": rounds, "seconds": seconds, "redis": str(program), "rate": workload.rate}
@@ -157,7 +160,7 @@ def tables(result: dict[str, Any]) -> Parts:
                 kinds.system(result, name), *(f"{us:,.0f}" if us >= 10 else f"{us:.1f}" * (us > 0) for us in times)
             )
         yield table
-    yield from ["Both were offered the same rate, so compare the latencies"] * bool(is_offered)
+    yield from ["All were offered the same rate, so compare the latencies"] * bool(is_offered)
     yield from latency_notes([*row["results"].values()], ["p99_ms"])
     for name, of in row["results"].items():
         if of.get("misses"):

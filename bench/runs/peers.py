@@ -21,7 +21,7 @@ from ..report import kinds, machine, results
 from ..report.intervals import deviation_text
 from ..report.tables import Parts, Printer, Table, print_notes, rounds_text
 from ..systems import contestants, distance, etcd, floor, hardware, programs, pysyncobj_peer, sentinels, zookeeper
-from ..systems.contestants import Contestant, Peer, Workload
+from ..systems.contestants import LEASED, Contestant, Peer, Workload
 from ..systems.programs import Program
 from .workloads import ALL, COMMON, FASTER, JOBS, TARGETS
 
@@ -141,8 +141,10 @@ def our_cell(
 ) -> Iterator[list[Peer]]:
     """Run a cell with the compiled core."""
     disks = f"on the disks of {replicas // 2 + 1} of {replicas}" if replicas > 1 else "on its one disk"
-    with contestants.cell(directory, "cython", replicas, delay_ms) as system:
-        yield [resp_peer(system, name, disks, "linearizable: the master's lease", client)]
+    has_leases = name == LEASED
+    reads = "linearizable while the clocks keep their rates" if has_leases else "linearizable: a majority confirms it"
+    with contestants.cell(directory, "cython", replicas, delay_ms, has_leases) as system:
+        yield [replace(resp_peer(system, name, disks, reads, client), only_reads=has_leases)]
 
 
 @contextmanager
@@ -202,6 +204,7 @@ def systems(client: str, replicas: int = contestants.REPLICAS, setup: Setup = PL
     no_floor = "the floor has no --delay" if delay_ms else hardware.obstacle("the floor")
     return {
         OURS: System(lambda: "", partial(our_cell, client=client, replicas=replicas, delay_ms=delay_ms)),
+        LEASED: System(lambda: "", partial(our_cell, client=client, replicas=replicas, delay_ms=delay_ms, name=LEASED)),
         ONE: System(lambda: "", partial(our_cell, client=client, replicas=1, name=ONE)),
         ALONE[0]: of(redis, no_redis, redis_alone, client=client, options=options),
         ALONE[1]: of(valkey, no_valkey, redis_alone, client=client, name=ALONE[1], options=options),
@@ -237,7 +240,7 @@ def run(
     known = {
         name: system
         for name, system in systems(client, replicas, setup).items()
-        if name == OURS or (not beside or name in beside) and (name, replicas) != (ONE, 1)
+        if name == OURS or (not beside or name in beside) and (name, replicas) not in ((ONE, 1), (LEASED, 1))
     }
     skipped = {name: why for name in known if (why := known[name].missing())}
     if beside and skipped and skipped.keys() == known.keys() - {OURS}:

@@ -45,14 +45,14 @@ def run(rounds: int, seconds: float, console: Console) -> dict[str, Any]:
 def _measure_all(
     systems: list[contestants.Contestant], rounds: int, seconds: float, console: Console
 ) -> list[dict[str, Any]]:
-    total = len(systems) * (1 + len(COMMANDS) * len(SHAPES) * (rounds + 1))
+    total = len(systems) + (len(systems) * len(COMMANDS) - 1) * len(SHAPES) * (rounds + 1)
     rows = []
     with Steps(total, console) as step:
         for system in systems:
             step(f"fill {system.name}")
             redis_benchmark.fill(system.port())
-        ports = {system.name: system.port for system in systems}
         for command, shape in product(COMMANDS, SHAPES):
+            ports = {one.name: one.port for one in systems if command == "get" or one.name != contestants.LEASED}
             send = partial(_send, command, shape, seconds)
             of = counted_turns(ports, f"{command} {shape}", send, shape, rounds, seconds, step)
             rows.append(_row(command, shape, of))

@@ -19,7 +19,7 @@ from ..systems import distance
 from ..systems.contestants import SHIPPED
 from .beside import RATIO, SHARED, contest
 
-ON, OFF = "everywhere", "lease"
+ON, OFF = "everywhere", "quorum"
 SHAPES = (Shape(1, 1), Shape(50, 1), Shape(50, 16))
 
 

@@ -16,6 +16,7 @@ from ..load.redis_benchmark import KEYS, Shape
 from ..report.machine import processor_seconds
 from . import distance
 
+LEASED = "compiled with leases"  # a cell with `reads = "lease"`, for loads that read
 REPLICAS = 3
 CORES = {"compiled": "cython", "reference": "python"}
 DATA_BYTES = 100 << 20  # of all values, at most
@@ -104,22 +105,26 @@ def redis_replicated(
 
 
 @contextmanager
-def cell(directory: Path, core: str, replicas: int = REPLICAS, delay_ms: float = 0.0) -> Iterator[Contestant]:
+def cell(
+    directory: Path, core: str, replicas: int = REPLICAS, delay_ms: float = 0.0, has_leases: bool = False
+) -> Iterator[Contestant]:
     """Run a cell on this machine; each write is on the disks of a majority before its reply."""
     with ExitStack() as stack:
-        cell = distance.new_cell(stack, directory, delay_ms, replicas=replicas, core=core, limits=SHIPPED)
+        reads = {"reads": "lease"} if has_leases else {}
+        cell = distance.new_cell(stack, directory, delay_ms, replicas=replicas, core=core, limits=SHIPPED, **reads)
         cell.start()
         distance.wait_started(cell)
-        name = next(name for name in CORES if CORES[name] == core)
+        name = LEASED if has_leases else next(name for name in CORES if CORES[name] == core)
         yield Contestant(name, lambda: master_port(cell), list(cell.ports.values()))
 
 
 @contextmanager
 def all_contestants(directory: Path) -> Iterator[list[Contestant]]:
-    """Start both cells and redis-server, with data below `directory`; the others idle while one is measured."""
+    """Start the cells and redis-server, with data below `directory`; the others idle while one is measured."""
     with ExitStack() as stack:
         yield [
             stack.enter_context(cell(directory / "compiled", "cython")),
+            stack.enter_context(cell(directory / "leases", "cython", has_leases=True)),
             stack.enter_context(cell(directory / "reference", "python")),
             stack.enter_context(redis_alone(directory / "redis")),
         ]
@@ -180,9 +185,12 @@ class Peer:
     value_bytes_max: int = 1 << 62
     prepare: Callable[[Workload], None] = lambda workload: None
     is_redis: bool = False  # it takes all of Redis's commands, and needs no WAIT for its guarantee
+    only_reads: bool = False  # it is measured only with GET
 
     def takes(self, workload: Workload) -> bool:
         """Return whether it can be measured with this load."""
+        if self.only_reads:
+            return workload.command == "GET"
         commands = {"SET": True, "GET": bool(self.read_means), "MULTI": self.transactions, "MIXED": self.mixes}
         return commands.get(workload.command, self.is_redis) and workload.value_bytes <= self.value_bytes_max
 

@@ -67,6 +67,7 @@ cdef class Replica(LogInterface):
         s.used_bytes_max = <uint64_t>INSTANCE_MAX
         s.redirect = config["redirect"]
         s.quorum_reads = config.get("quorum_reads", False)
+        s.logs_futile = config.get("logs_futile", False)
         for id, address in enumerate(config["clients"], 1):
             self.set_address(id, address)
         self.state.access.users.configured = config.get("login", LOGIN_ANONYMOUS)
@@ -432,6 +433,13 @@ cdef class Replica(LogInterface):
 
     def unblock_client(self, uint32_t conn, int how) -> bool:
         return blocking_unblock(&self.state, self.client(conn), how)
+
+    def confirm(self) -> int:
+        log_want_round(self.log)
+        return log_next_round(self.log)
+
+    def is_confirmed(self, uint64_t round) -> bool:
+        return replica_is_confirmed(&self.state, round)
 
     def backlog(self):
         cdef Backlog backlog = replica_backlog(&self.state)

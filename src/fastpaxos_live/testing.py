@@ -235,7 +235,7 @@ class Cell:
         with_parent: bool = False,
         secret: bool = True,
         restarts: bool = False,
-        reads: str = "lease",
+        reads: str = "quorum",
         password: str | None = None,
         tls: bool = False,
         settings: Mapping[str, object] | None = None,
@@ -269,7 +269,7 @@ class Cell:
         kinds = {"client": self.ports, "peer": self.peer_ports, "admin": self.admin_ports}
         tables = {
             "cell": {"name": "test", "id": 4711, "fsync": fsync, **({"secret": "secret"} if secret else {})}
-            | ({"reads": reads} if reads != "lease" else {}) | ({"tls_dir": "tls"} if tls else {})
+            | ({"reads": reads} if reads != "quorum" else {}) | ({"tls_dir": "tls"} if tls else {})
             | dict(settings or {}),
             # Small log files: a test cell is formatted quickly, and its log crosses file boundaries.
             "limits": {"segment_bytes": 4 << 20, **(limits or {})},

@@ -43,7 +43,7 @@ from fastpaxos_live.codec.frames import Frame, Member, frame_encode, members_dec
 from fastpaxos_live.service.service import Service
 from fastpaxos_live.sim.cell.link import Error, decode, encode
 from fastpaxos_live.spec import formats, handover_codes
-from fastpaxos_live.spec.formats import FRAMES
+from fastpaxos_live.spec.formats import FRAMES, STREAM_BACKED
 
 TYPES = {name: type for type, name in FRAMES.items()}
 UNITS = {"ms": 1000, "s": 1_000_000, "m": 60_000_000, "h": 3_600_000_000, "d": 86_400_000_000, "y": 31_536_000_000_000}
@@ -173,7 +173,7 @@ class Stage(Cell):
         frame, name = sent.frame, FRAMES[sent.frame.type]
         if name.startswith("STREAM_"):
             what = {"STREAM_DATA": "requests", "STREAM_REPLIES": "answers"}.get(name)
-            fields = [f"{what}={frame.instance}"] if what else []
+            fields = [f"{what}={frame.instance & ~STREAM_BACKED}"] if what else []
         else:
             fields = [number_text(frame.number)] if frame.number else []
             fields += [f"{field}={value}" for field in ("instance", "commit") if (value := getattr(frame, field))]

@@ -89,5 +89,5 @@ MUTANTS = (
         "return gone(shared.cluster, slot)"),
     Mutant(
         "a deposed master shows a tool its map", "host/cluster/agent",
-        'if not self._replica.status()["lease_us_left"]:', "if False:", "cluster"),
+        "if not await is_confirmed(self._context, self._lease_s):", "if False:", "cluster"),
 )

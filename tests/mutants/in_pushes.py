@@ -50,8 +50,11 @@ MUTANTS = (
     _in(
         "a gap in the messages closes no subscriber", ARRIVALS, "if self._shows_gap(frame):", "if False:"),
     _in(
-        "PUBLISH waits for no receipts", MESSAGES, "return client.awaited_serial <= self.receipts.confirmed",
-        "return True"),
+        "PUBLISH waits for no receipts", "reference/replica/held",
+        " and client.awaited_serial <= messages.receipts.confirmed", ""),
+    _in(
+        "a receipt confirms a read that came after its frame", "reference/replica/held",
+        "if client.awaited_serial > messages.serial:", "if client.awaited_serial:"),
     _in(
         "a PUBLISH behind a write waits for no receipts", "reference/replica/replies",
         "if hold or client.awaited_serial > self.messages.serial:", "if hold:"),
@@ -87,9 +90,6 @@ MUTANTS = (
     _in(
         "a hand-over does not wait for the messages to a slow follower", MESSAGES,
         " and self.receipts.is_taken_by_all(self._read_serial)", ""),
-    _in(
-        "a receipt confirms a read that came after its frame", MESSAGES,
-        "client.reads_before_frame = client.awaited_serial > self.serial", "client.reads_before_frame = True"),
     _in(
         "a deposed master executes the PUBLISH behind a write", "reference/replica/batch",
         " or op_has(data, PUBLISHES)", ""),

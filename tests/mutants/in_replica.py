@@ -4,8 +4,8 @@ from fastpaxos_live.mutants.core_mutant import Mutant
 
 MUTANTS = (
     Mutant(
-        "answer a read after the lease ended in a pause", "reference/replica/reads",
-        '        covered = not self.config.get("quorum_reads", False) and log.may_read()\n',
+        "answer a read after the lease ended in a pause", "reference/replica/held",
+        "        covered = self.is_covered()\n",
         "        covered = log.serving()\n",
         "failover",
     ),
@@ -16,10 +16,30 @@ MUTANTS = (
         "failover",
     ),
     Mutant(
-        "release held reads without a heartbeat", "reference/replica/reads",
-        "covered or log.confirmed(client.held_since)",
-        "covered or client.held_since < now",
+        "release held reads without a confirmation", "reference/replica/held",
+        "covered or client.round <= log.confirmed_round()",
+        "covered or client.held_since < self.clock.now",
         "failover",
+    ),
+    Mutant(
+        "trust the lease of a machine that was frozen", "reference/replica/held",
+        "self.log.may_read() if self.is_leased else self.log.quorum() == 1", "self.log.may_read()",
+        "vm_pause",
+    ),
+    Mutant(
+        "confirm a master that has a successor", "reference/log/confirmation",
+        "            if M.acceptor_backs(self.machines, frame.number):", "            if True:",
+        "vm_pause",
+    ),
+    Mutant(
+        "confirm a read by a round that began before it", "reference/replica/held",
+        "else self.log.next_round()", "else self.log.next_round() - 1",
+        "vm_pause",
+    ),
+    Mutant(
+        "send the held replies of a mastership that has ended", "reference/replica/held",
+        "if client.round <= self.log.confirmed_round() and not", "if not",
+        "vm_pause",
     ),
     Mutant(
         "propose a batch twice", "reference/replica/batch",
@@ -78,19 +98,19 @@ MUTANTS = (
     ),
     Mutant(
         "say that nothing in flight was done when the mastership ends", "reference/replica/state",
-        "            self.reads.fail_held()\n",
+        "            self.batches.fail_open(MASTER_CHANGED)\n",
+        "            self.batches.fail_open(MASTER_CHANGED)\n"
         "            while self.batches.in_flight:\n"
-        "                self.batches._fail(self.batches.in_flight.popitem()[1])\n"
-        "            self.reads.fail_held()\n",
+        "                self.batches._fail(self.batches.in_flight.popitem()[1])\n",
         "failover",
     ),
     Mutant(
         "answer reads of a READONLY connection from the follower's state", "reference/replica/requests",
-        "        if self.log.serving():\n            if clustering",
+        "        if self.log.serving():\n            if self.held",
         "        if client.readonly and client.kind == READ and machine.connection_quiet(client):\n"
         "            self.replies.read(client, client.command, client.data, self.reads.clock.shown_ms(), False)\n"
         "            self.clients.touch(client)\n            return True\n"
-        "        if self.log.serving():\n            if clustering",
+        "        if self.log.serving():\n            if self.held",
         "open_loop",
     ),
     Mutant(
@@ -256,11 +276,11 @@ MUTANTS = (
     ),
     Mutant(
         "show the epoch that a replica knows", "reference/replica/requests",
-        "        if self.log.serving():\n            if clustering",
+        "        if self.log.serving():\n            if self.held",
         "        if client.kind == READ and client.data[16] == 73 and machine.connection_quiet(client):\n"
         "            self.replies.read(client, client.command, client.data, self.reads.clock.shown_ms(), False)\n"
         "            self.clients.touch(client)\n            return True\n"
-        "        if self.log.serving():\n            if clustering",
+        "        if self.log.serving():\n            if self.held",
         "open_loop",
     ),
     Mutant(

@@ -44,7 +44,7 @@ MUTANTS = (
         "uncopied_clocks"),
     *(Mutant(*bug, "script_reads") for bug in (
         ("send the reply of a script that only reads without a lease check", WHEN,
-         "self.admission.replies.hold(client)", "self.admission.replies.clients.touch(client)"),
+         'self.admission.replies.hold(client, before, b"")', "self.admission.replies.clients.touch(client)"),
         ("answer a script as a read although a key is due", "reference/replica/workspace",
          " or self._has_met_due", ""),
         ("look for the due keys of a script at the time that hides them", "reference/replica/workspace",

@@ -23,6 +23,7 @@ SCOPE_OF = {
     "a heartbeat of an old number renews": "lease and reads",
     "the epoch instance counts when it is proposed": "two in flight",
     "a read is confirmed by an older answer": "held reads",
+    "a replica confirms the master that it has followed last": "held reads",
     "the grants are released before the reign has ended": "hand-over",
     "the grants are released when a hand-over begins": "hand-over",
     "the release of an older number ends a newer grant": "hand-over, elected again",

@@ -156,6 +156,10 @@ MUTANTS = (
         "return since <= r.base(now)", "return since <= now",
     ),
     SpecMutant(
+        "a replica confirms the master that it has followed last", "acceptor",
+        "return a.reign == n and a.master == owner(n)", "return a.master != 0",
+    ),
+    SpecMutant(
         "the grants are released before the reign has ended", "handover",
         "        send(me, Lost())\n", "        send(me, Stay())\n",
     ),

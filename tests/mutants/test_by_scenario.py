@@ -18,6 +18,7 @@ from tests.core.replica import test_blocking as blocking
 from tests.core.replica import test_boost as boost
 from tests.core.replica import test_clock_offset as clock_offset
 from tests.core.replica import test_cluster as cluster
+from tests.core.replica import test_confirmed_reads as confirmed
 from tests.core.replica import test_deadlines as deadlines
 from tests.core.replica import test_futile as futile
 from tests.core.replica import test_long_steps as long_steps
@@ -114,11 +115,17 @@ MISTAKES = {
         "        if self.answer_futile(client):\n            return True\n"
         "        verdict = self._judge_write(client, bounds)\n",
         futile.test_a_full_memory_refuses_a_lock_that_is_taken),
-    "a futile write relies on the lease where reads don't": (
-        FUTILE, 'not self.admission.config.get("quorum_reads", False) and ', "",
-        futile.test_without_trust_in_clocks_a_poll_takes_the_log),
+    "one follower of five confirms the reads that it forwards": (
+        "reference/log/confirmation", "self.members.quorum <= 2 and ", "",
+        confirmed.test_a_follower_of_five_does_not_confirm_alone),
+    "a withdrawn transaction is repeated with its tests": (
+        "reference/replica/held", " and not (is_exec(client) and _tests(client.data))", "",
+        confirmed.test_a_transaction_that_watches_keys_is_not_repeated),
+    "a blocking request times out after a try that nobody has confirmed": (
+        "reference/replica/blocking", "if waiter.ending and client.sending == machine.SENDING_HELD:", "if False:",
+        confirmed.test_a_pop_does_not_time_out_by_what_a_former_master_has),
     "the reply to a futile write misses the check of the lease": (
-        FUTILE, "        self.replies.hold(client)\n", "",
+        FUTILE, '        self.replies.hold(client, before, b"")\n', "",
         futile.test_a_master_that_pauses_after_the_run_does_not_reply),
     "a lock that is just due looks taken": (
         FUTILE, " or reads_expired(self.dbs, operation, 0, self.clock.master_ms())", "",
@@ -141,7 +148,7 @@ MISTAKES = {
         lambda core: waits.test_a_reader_follows_the_writes_of_its_own_pipeline(
             neighbours.with_scripts(core), "master")),
     "an early reader is answered without a majority": (
-        SCRIPTS, "        self.admission.replies.hold(client)\n", "",
+        SCRIPTS, '        self.admission.replies.hold(client, before, b"")\n', "",
         lambda core: neighbours.test_a_reader_waits_for_a_majority_only_under_quorum_reads(core, 1)),
     "a dropped run leaves its writes in the batch": (
         SCRIPTS, "        workspace.drop_writes()\n", "",

@@ -32,8 +32,8 @@ from fastpaxos_live.mutants.score import SECONDS, SEEDS, SEEDS_FILE, catch, seed
 from fastpaxos_live.sim.runs.plans import PLANS
 from fastpaxos_live.sim.runs.simulation import Simulation
 
-# A line of `reference/replica/reads.py` that each run executes.
-ANSWER_READS = '        covered = not self.config.get("quorum_reads", False) and log.may_read()\n'
+# A line of `reference/replica/held.py` that each run executes.
+ANSWER_READS = "        covered = self.is_covered()\n"
 # A change of the protocol changes all runs. A bug that one seed in twenty finds must not escape by chance then.
 FURTHER_SEEDS = range(SEEDS.stop, 300)
 
@@ -143,10 +143,10 @@ def test_a_separate_build_finds_the_bugs_of_its_checkout(tmp_path: Path) -> None
 def test_what_is_planted_wrong_is_not_found(text: str, raised: str) -> None:
     """The exception doesn't matter: a check must find a bug, unless the bug declares the exception that reveals it."""
     planted = f"        {text}\n"
-    caught = catch(Mutant("wrong", "reference/replica/reads", ANSWER_READS, planted, "failover", raises="LookupError"))
+    caught = catch(Mutant("wrong", "reference/replica/held", ANSWER_READS, planted, "failover", raises="LookupError"))
     assert (caught.seed, caught.violation, caught.caught_by) == (None, None, None)
     assert caught.planting_error is not None and f"a replica raised {raised}: " in caught.planting_error
-    declared = catch(Mutant("bug", "reference/replica/reads", ANSWER_READS, planted, "failover", raises=raised))
+    declared = catch(Mutant("bug", "reference/replica/held", ANSWER_READS, planted, "failover", raises=raised))
     assert declared.planting_error is None and declared.violation is not None
     assert declared.violation.startswith(f"a replica raised {raised}: ")
 
@@ -154,7 +154,7 @@ def test_what_is_planted_wrong_is_not_found(text: str, raised: str) -> None:
 @pytest.mark.parametrize("mutant, said", [
     (Mutant("gone", "reference/replica/state", "no such line", ""), "ValueError: state.py has 0 times"),
     (Mutant("gone", "spec/acceptor", "no such line", ""), "ValueError: acceptor.py has 0 times"),
-    (Mutant("no Python", "reference/replica/reads", ANSWER_READS, "        covered = (\n"), "SyntaxError: "),
+    (Mutant("no Python", "reference/replica/held", ANSWER_READS, "        covered = (\n"), "SyntaxError: "),
     (
         Mutant("no module", "reference/replica/state", "from ...spec.limits import ", "from ...spec.no_limits import "),
         "ModuleNotFoundError: ",

@@ -17,6 +17,7 @@ BREAKS = {
         for name in ("backups", "eager", "ends", "full")
     },
     'default cell.bootstrap "majority"': "A new cell begins only when all its replicas run",
+    'default cell.reads "lease"': "A majority confirms each read",
 }
 """Each line of the record that is broken on purpose, with words of its step under "Before you upgrade"."""
 

@@ -764,7 +764,18 @@ cdef void world_check(World *w) noexcept nogil:
                 fail(b"a stale read: another master can have chosen a value under this lease")
             if n.held_since and n.held_stale and reign_confirmed(&n.machines, n.held_since - 1, n.clock):
                 fail(b"a stale read: confirmed after another master had chosen a value")
+            world_check_backers(w, n)
             world_check_epoch(w, r)
+
+
+cdef void world_check_backers(World *w, Node *n) noexcept nogil:
+    # A majority that would answer a CONFIRM of this master shows that it has all that any replica has applied.
+    cdef uint32_t r, backers = 1 << n.machines.me, applied = 0
+    for r in range(1, bounds.replicas + 1):
+        backers |= (acceptor_backs(&w.nodes[r].machines, n.machines.reign.number) != 0) << r
+        applied = max(applied, w.nodes[r].applied)
+    if machines_quorum(backers, n.machines.membership.members) and applied > n.applied:
+        fail(b"a stale read: a majority backs a master that lacks a committed value")
 
 
 cdef void world_check_primary_order(World *w, const uint8_t *chosen) noexcept nogil:

@@ -102,7 +102,7 @@ class CellConfig:
     fsync: FsyncPolicy
     core: str | None  # "cython", "python", or None: FASTPAXOS_CORE decides
     redirect: str  # a key of REDIRECTS
-    reads: str = "lease"  # or "quorum"
+    reads: str = "quorum"  # a key of READS
     align: int = 64  # write groups of the log begin at multiples of this
     secret: Path | None = None  # file with the secret, absolute
     limits: Limits = Limits()

@@ -335,12 +335,12 @@ class CellTable(Struct, frozen=True):
         "sent CLUSTER, READONLY or READWRITE. Requests without keys, and reads after READONLY, never get MOVED. With "
         '`"standalone"` each replica forwards, and '
         "[looks like a single server](../develop/connect.md#looking-like-one-server).")] = "auto"
-    reads: Annotated[Literal["lease", "quorum", "everywhere"], Meta(
-        description='How the cell makes sure that a read is current. With `"lease"`, the master answers alone while '
-        'its lease lasts, which relies on the rates of the clocks. With `"quorum"`, it first checks with a majority, '
-        "which adds a round trip. Choose that for machines that have unreliable clocks, or may be paused and resumed "
-        'as images. With `"everywhere"`, followers get leases and [answer reads](../develop/reads.md), too, but writes '
-        "wait for all of them. You can change it one replica at a time.")] = "lease"
+    reads: Annotated[Literal["quorum", "lease", "everywhere"], Meta(
+        description='How the cell makes sure that [a read is current](../develop/reads.md). With `"quorum"`, a '
+        'majority confirms it. With `"lease"`, the master answers alone while its lease lasts. That saves a round '
+        "trip, but relies on the clocks: a virtual machine that was paused can answer with old data. With "
+        '`"everywhere"`, followers get leases and answer reads, too, but writes wait for all of them. You can change '
+        "it one replica at a time.")] = "quorum"
     keyspace_events: Annotated[str, Meta(
         pattern=r"^[Ag$lshzxeKEtmdn]*$", extra={"expected": 'letters of `Ag$lshzxeKEtmdn` in quotes, such as "Ex"'},
         description="Which [keyspace events](../develop/pubsub.md#keyspace-events) a replica sends from its start. The "

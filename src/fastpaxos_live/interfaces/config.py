@@ -32,7 +32,8 @@ class Config(TypedDict, total=False):
     write_timeout_us: int  # after this time the outcome of a write is unknown
     wait_majority_us: int  # from its arrival, until a request is answered without a majority (absent or 0: no limit)
     redirect: int  # 0 auto, 1 always MOVED, 2 always forward
-    quorum_reads: bool  # each read waits until a majority has answered, whatever the lease says (absent: False)
+    quorum_reads: bool  # a majority confirms each read, whatever the lease says (absent: False)
+    logs_futile: bool  # a write that does nothing takes an entry all the same, for comparisons (absent: False)
     sub_leases: bool  # it lends parts of its lease as master, and borrows them to answer reads (absent: False)
     request_bytes_max: int  # largest request as it arrives (absent: REQUEST_SLACK above value_bytes_max)
     client_bytes_max: int  # requests buffered for a client that does not read its replies (absent: CLIENT_BYTES_MAX)

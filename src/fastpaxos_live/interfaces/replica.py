@@ -487,6 +487,16 @@ class ReplicaDriver(LogInterface, ReplicaTools, ReplicaCluster, Protocol):
 
     def backlog(self) -> Backlog: ...
 
+    # --- confirmations
+    def confirm(self) -> int:
+        """Ask in the next turn whether this replica is still the master; return the round for `is_confirmed`."""
+
+    def is_confirmed(self, round: int) -> bool:
+        """Return whether it is the master, and has all that was acknowledged before `confirm` returned that round.
+
+        That rests on what reads do: the answers of a majority, or the lease.
+        """
+
     # --- inspection
     def status(self) -> Status: ...
     def counts(self) -> Counts: ...

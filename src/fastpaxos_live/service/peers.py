@@ -21,7 +21,10 @@ COPIES = 17
 ASK_SYNCED_COPIES = 18  # as ASK_COPIES, but about synced logs; the answer is COPIES
 ASK_SYNCED = 19  # how far the peer's own log is synced
 SYNCED = 20
-_ANSWERS = frozenset((NOT_DONE, DONE, CLIENTS, COPIES, SYNCED))
+ASK_CURRENT = 21  # at the master: its last instance, once the round in the number is confirmed. 0: begin a round
+ROUND = 22  # to ask for again
+CURRENT = 23
+_ANSWERS = frozenset((NOT_DONE, DONE, CLIENTS, COPIES, SYNCED, ROUND, CURRENT))
 
 
 class Answer(NamedTuple):

@@ -198,7 +198,7 @@ class Service:
             UpgradeCommands(host.context, cell),
             SavingCommands(self.saving),
             ShutdownCommands(replica, runtime, system, self.saving),
-            SyncCommands(host.context, system, clients, self.hub, self.access.gate, self.saving),
+            SyncCommands(host.context, system, clients, self.hub, self.access.gate, self.saving, self.peers),
             ToolCommands(runtime, self.hub, self.tools, self.control, self.viewer),
             MemoryCommands(cell, self.viewer),
             DebugCommands(replica, runtime, cell, messages),

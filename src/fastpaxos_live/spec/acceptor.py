@@ -29,6 +29,8 @@ class Acceptor:
     def bars(a, m): return max(a.grant(m), a.silent_until, a.excused(), a.receiving())
     def busy(a, m): return max(a.bars(m), a.rival(m), own.coordinator.receiving_until, a.other(m))
     def willing(a, m): return a.yields(m) and m.now >= a.busy(m)
+    def kept(a, n: Number): return a.reign == n and a.master == owner(n)  # it may have promised that master's boost
+    def backs(a, n: Number): return a.state != "nonvoting" and (a.promised <= n or a.kept(n))  # accepted nothing above
     def partners(a, m): return own.crash.partners if m.now < own.crash.until else NOBODY
 
     def note_commit(a, m):

@@ -79,7 +79,8 @@ STREAM_DATA = 15
 instance = their count. They may come in parts: sent = bytes of the parts before, and instance = 0 in all but the last.
 flags also has 4 * the try of a blocking request, and is 2 less if the writes are to be marked; a StreamRecord then
 follows the last request. The database is that of the first request, and `FPL.ECHO` has one word: a byte for the
-database after it, and its reply. commit = the login of the connection, or 4: the payload ends with a LoginPair"""
+database after it, and its reply. commit = the login of the connection, or 4: the payload ends with a LoginPair.
+From level 8 on, a marked stream's instance may also have STREAM_BACKED"""
 STREAM_REPLIES = 16
 """number = requests answered before, sent = bytes before, instance = requests whose replies end here, flags = 0, or
 1 + the reason why the stream ends, plus 128 if it is marked and no later request has begun, payload = replies
@@ -109,10 +110,16 @@ CLIENT_CONTROL = 45
 with an error, 3 kill it; in the answer 4 = that was not done, 5 = it was. sent = 0 only asks for a TCP ACK.
 sent = 6 asks for the named connections after the id in extra; 7 answers with some lines of CLIENT LIST, and with
 extra = the id after which to go on, or 0. For WAIT, 16 asks the master; 17 answers with extra = its last instance
-applied, payload = the last one on the disk of each voter that it hears, in 8 bytes"""
+applied, payload = the last one on the disk of each voter that it hears, in 8 bytes. From level 8 on,
+for SYNC, 21 asks the master with extra = a round of confirmation, or 0; 22 answers with the round to ask for, and 23,
+once that is confirmed, with its last instance applied"""
 PAUSE = 28
 """number of a master that hands over, sent = when it first asked, extra = how long to pause (us), flags = 0 pause, 1 go
 on; in the answer 2 = no request is under way, 3 = and the sender can be master"""
+CONFIRM = 50
+"""from level 8 on: number of a master, instance = its round"""
+CONFIRMED = 51
+"""number and instance of a CONFIRM: the sender has accepted nothing at a higher number"""
 SNAPSHOT_FETCH = 23
 """instance = the snapshot wanted, 0: the newest, extra = bytes of it that are here"""
 SNAPSHOT_PART = 24
@@ -150,8 +157,8 @@ CHANNELS = {
     "0": {ACCEPT, ACK, HEARTBEAT, HEARTBEAT_ACK, NACK, PREVOTE, PREVOTE_REPLY, PROPOSE, ENTRY, PROMISE, REJECT, RELEASE,
           REJOIN, ENLIST, ENLISTED, BORROW, LEND, BUSY, GONE},
     "1": {FETCH, LEARN, FETCHED, SNAPSHOT_FETCH, SNAPSHOT_PART, SNAPSHOT_TURN, COMPARE, STREAM_DATA, STREAM_REPLIES,
-          STREAM_RESET, STREAM_WINDOW, STREAM_WATCHES, PUBLISHED, RECEIPT, AUDIENCE, PAUSE, FACTS,
-          CLIENT_CONTROL},
+          STREAM_RESET, STREAM_WINDOW, STREAM_WATCHES, PUBLISHED, RECEIPT, AUDIENCE, PAUSE, FACTS, CLIENT_CONTROL,
+          CONFIRM, CONFIRMED},
     "both": {HELLO, CHALLENGE, PROOF, TOKEN},
     "disk": {PROMISED},
 }
@@ -183,6 +190,10 @@ STREAM_UNMARKED = 2
 """the master does not mark the writes; without this bit it still belongs to the RESP version"""
 STREAM_TRACKED = 12
 """in place of the first try: the connection is tracked, so the origin wants STREAM_UNDECLARED"""
+
+# --- a bit of its instance
+STREAM_BACKED = 1 << 30
+"""after these requests had arrived, the sender would have answered a CONFIRM of the stream's master"""
 
 # --- flags of STREAM_REPLIES
 STREAM_REFUSED = 128

@@ -93,3 +93,5 @@ LEVEL_RECEIPTS = 8
 """PUBLISH waits for receipts, promises and epochs name the last message, and marks answer writes that publish"""
 LEVEL_RUNS = 8
 """BUSY says whether the request of a long step has run"""
+LEVEL_CONFIRM = 8
+"""a master confirms its reads with CONFIRM frames and STREAM_BACKED, and not only with heartbeats"""

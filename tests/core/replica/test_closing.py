@@ -78,14 +78,12 @@ def test_a_waiter_behind_a_write_is_refused(core, at, how):
     assert heard(cell) == ["1", refusal, refusal, "disconnected"]
 
 
-def test_errors_replace_the_replies_that_no_lease_covers(core):
-    cell = start(core, "3", "disks=1", "quorum_reads=1")
+def test_errors_replace_the_replies_that_no_majority_confirms(core):
+    cell = start(core, "3", "disks=1", "quorum_reads=1", "write_timeout_us=3000000")
     cell.do_cut("r1")
     cell.request("a", 1, "GET n; INCR n &")
-    cell.request("b", 1, "GET n &")
-    cell.until(lambda: not cell.clients)
+    cell.until(lambda: "disconnected" in heard(cell))
     assert [reply.split()[1] for reply in heard(cell)[:-1]] == 2 * ["UNKNOWN"]
-    assert heard(cell, "b") == ["disconnected"], "a read can be sent again"
 
 
 def test_a_read_waits_for_its_lease_check_no_longer_than_a_write_for_its_commit(core):

@@ -63,7 +63,7 @@ def test_a_master_that_has_not_resigned_yet_answers_in_time(core):
         cell.replicas[me].feed_client(client, request + b"\r\n")
         cell.step()
     run(cell, PROMISED_US)
-    assert sorted(errors(cell, me)) == [b"-TRYAGAIN"] * 2 + [b"-UNKNOWN"] * 2
+    assert sorted(errors(cell, me)) == [b"-TRYAGAIN"] * 3 + [b"-UNKNOWN"]
 
 
 def test_the_time_in_a_pipeline_counts(core, where):

@@ -52,7 +52,7 @@ def counted(cell):
 
 @pytest.mark.parametrize("resp", [2, 3])
 def test_each_futile_write_has_the_reply_of_the_log_and_no_entry(core, resp):
-    short, logged = filled(core), filled(core, quorum_reads=True)
+    short, logged = filled(core), filled(core, logs_futile=True)
     assert short.replicas[short.master()].begin_snapshot()
     for line in lines_of(FUTILE):
         (applied, state, _), replies = seen(short), []
@@ -177,10 +177,10 @@ def test_a_poll_waits_while_writes_are_paused(core):
     assert cell.reply(conn) == NIL
 
 
-def test_without_trust_in_clocks_a_poll_takes_the_log(core):
+def test_a_poll_that_a_majority_confirms_takes_no_entry(core):
     cell = Queues(core, quorum_reads=True).ready()
     before = cell.operations()
-    assert cell.do("LPOP q") == NIL and cell.operations() == before + 1
+    assert cell.do("LPOP q") == NIL and cell.operations() == before
 
 
 def test_a_poller_is_sent_to_the_owner_of_its_slot(core):
@@ -194,7 +194,7 @@ def test_a_full_memory_refuses_a_lock_that_is_taken(core):
 
 
 def test_a_full_disk_refuses_a_lock_that_is_taken_and_answers_a_poll(core):
-    short, logged = filled(core), filled(core, quorum_reads=True)
+    short, logged = filled(core), filled(core, logs_futile=True)
     for cell in short, logged:
         master = cell.replicas[cell.master()]
         master.limit_log(master.status()["log_position"] + (256 << 10))

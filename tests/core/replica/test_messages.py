@@ -6,7 +6,7 @@ from tests.kit.hand import BEAT_US, CELL_ID, CLIENT, LEASE_US, Cell
 
 from fastpaxos_live.codec.frames import members_decode, members_encode
 from fastpaxos_live.spec import pushes as spec
-from fastpaxos_live.spec.formats import ACCEPT, HEARTBEAT, LEARNER, PUBLISHED, STREAM_REPLIES, VOTER
+from fastpaxos_live.spec.formats import ACCEPT, CONFIRM, HEARTBEAT, LEARNER, PUBLISHED, STREAM_REPLIES, VOTER
 from fastpaxos_live.spec.levels import LEVEL_MAX
 
 CLOSED = "closed"
@@ -213,7 +213,7 @@ def test_a_receipt_confirms_no_read_that_came_after_its_frame(core):
     cell.held = set(cell.followers)
     cell.feed_client(cell.old, b"GET a")  # it runs when the second write is applied
     cell.until(lambda: cell.sent(PUBLISHED, instance=1))
-    cell.lose, cell.held = {HEARTBEAT}, set()
+    cell.lose, cell.held = {HEARTBEAT, CONFIRM}, set()
     cell.run(5000)
     cell.unblock()
     assert cell.get(cell.old, b"a") == b"2" and cell.replies[cell.old] == b""

@@ -1,4 +1,4 @@
-"""Reads: a TTL follows the master's clock and never exceeds an earlier reply; quorum reads ignore the lease."""
+"""Reads: a TTL follows the master's clock and never exceeds an earlier reply."""
 
 from random import Random
 
@@ -6,7 +6,7 @@ import pytest
 from tests.kit.hand import CLIENT, LEASE_US, Cell
 
 from fastpaxos_live.mutants.core_mutant import load_mutant
-from fastpaxos_live.spec.formats import ACCEPT, HEARTBEAT, LEARN
+from fastpaxos_live.spec.formats import ACCEPT, LEARN
 from fastpaxos_live.spec.limits import SHOWN_AHEAD_MS
 
 TTL_MS = 100_000
@@ -194,35 +194,3 @@ def test_a_deposed_master_forwards_no_request_while_a_batch_owes_the_reply_befor
     cell.feed_client(old, b"GET second")
     cell.run(50_000)
     assert cell.replies[old] == b""
-
-
-# --- quorum reads
-def test_a_read_waits_for_a_majority(core: str) -> None:
-    cell = Cell(core, quorum_reads=1).start()
-    master = cell.master()
-    assert cell.ask(master, b"SET key value") == b"+OK\r\n"
-    before = len(cell.sent(HEARTBEAT))
-    assert cell.ask(master, b"GET key") == b"$5\r\nvalue\r\n"
-    assert len(cell.sent(HEARTBEAT)) > before
-    cell.isolate(master)
-    cell.replies[master] = b""
-    cell.feed_client(master, b"GET key")
-    cell.run(LEASE_US // 4)
-    assert cell.replicas[master].status()["lease_us_left"] > 0 and cell.replies[master] == b""
-
-
-def test_a_single_replica_is_a_majority() -> None:
-    cell = Cell("cython", 1, quorum_reads=1).start()
-    assert cell.ask(cell.master(), b"GET key") == b"$-1\r\n"
-
-
-def test_a_connection_that_always_reads_gets_its_replies(core: str) -> None:
-    """Each reply needs a heartbeat after its read, and none may wait for those of later reads."""
-    cell = Cell(core, quorum_reads=1).start()
-    master = cell.master()
-    assert cell.ask(master, b"SET key value") == b"+OK\r\n"
-    cell.replies[master] = b""
-    for _ in range(200):
-        cell.feed_client(master, b"GET key")
-        cell.step()
-    assert len(cell.replies[master]) > 50 * len(b"$5\r\nvalue\r\n")

@@ -114,7 +114,7 @@ def test_a_command_does_in_a_script_what_it_does_alone(core: str, seed: int) -> 
     """Twenty scripts share a batch, so each one sees copies, and the keys that earlier batches have left."""
     lines, replies = commands(seed), []
     for prefix in ("", f"EVALSHA {sha(ANY)} 0 "):
-        cell = Guarded(core, quorum_reads=not prefix)  # so a futile write takes a version, as it does in a script
+        cell = Guarded(core, logs_futile=not prefix)  # so a futile write takes a version, as it does in a script
         client, found = cell.connect(cell.serving), []
         client.ask(f"SCRIPT LOAD {word(ANY)}")
         for at in range(0, len(lines), 20):

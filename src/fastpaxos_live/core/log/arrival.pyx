@@ -160,6 +160,8 @@ cdef bint arrival_on_frame(Log *log, uint32_t peer, const Head *h, const char *d
         catchup_on_fetched(log, peer, h)
     elif h.type == PAUSE:
         return handover_on_frame(log, peer, h)
+    elif h.type == CONFIRM or h.type == CONFIRMED:
+        return confirmation_on_frame(log, peer, h)
     elif OF_DRIVER[h.type]:
         pending_keep_for_driver(log, peer, data, h.length)
     else:

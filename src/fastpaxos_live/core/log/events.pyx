@@ -198,6 +198,7 @@ cdef inline void paxos_report_role(Log *log) noexcept nogil:
         expect(
             not log.served or 0 < log.machines.reign.epoch <= log.entries.applied,
             b"a master must apply its epoch before it serves")
+        confirmation_on_role(log)
         log.host.on_role(log.host.self)
 
 
@@ -208,6 +209,7 @@ cdef void paxos_reconfigure(Log *log) noexcept nogil:
     expect(log.members.first_incarnation <= 1, b"only a members entry can raise the incarnation")
     log.members.incarnation = log.disk.incarnation = members_own_incarnation(log)
     log.members.group = disk_frontier(&log.disk)
+    confirmation_forget_answers(log)
     for id in range(1, log.replicas + 1):
         if (log.members.voters & ~log.machines.membership.members) >> id & 1:
             m.source = id

@@ -47,6 +47,7 @@ cdef struct Log:
     Divergence divergence           # comparisons with the master
     Lag lag                         # behind the master
     HandOverPause pause             # of the mastership
+    Confirmation confirmation       # of the mastership
     SubLeases sub_leases            # their horizons
     Serials serials                 # what promises say about published messages
     bint announces_run              # the request of its long step has run
@@ -198,6 +199,8 @@ cdef void log_tick(Log *log, bint nudge) noexcept nogil:
     catchup_poll(log)
     timers_tick(log, nudge)
     if not nudge:
+        if confirmation_is_open(log):
+            confirmation_tick(log)
         handover_tick(log)
 
 
@@ -209,7 +212,9 @@ cdef uint64_t log_wakeup(Log *log) noexcept nogil:
         peer = &log.peers[id]
         if (peer.bulk_blocked and peer.links[1].bulk < BULK_WAITING_BYTES) or catchup_may_read_ahead(log, peer):
             return log.now
-    return log.now if pending_is_ready(log) else timers_wakeup(log)
+    if pending_is_ready(log):
+        return log.now
+    return u64_min(timers_wakeup(log), log.confirmation.late_at) if confirmation_is_open(log) else timers_wakeup(log)
 
 
 # Members and roles.
@@ -335,8 +340,10 @@ cdef inline bint log_may_read(Log *log) noexcept nogil:
     return reign_may_read(&log.machines, log.now)
 
 
-cdef inline bint log_confirmed(Log *log, uint64_t since) noexcept nogil:
-    return reign_confirmed(&log.machines, since, log.now)
+cdef inline void log_ask_majority(Log *log) noexcept nogil:
+    # Begin the round that is wanted, if it is due. The clock must have been sampled after the wish.
+    if log.confirmation.is_wanted and confirmation_ask(log):
+        timers_tick(log, True)
 
 
 cdef uint64_t log_lease_left(Log *log) noexcept nogil:

@@ -55,6 +55,7 @@ include "undeclared.pyx"
 # Unit: requests
 include "admission.pyx"
 include "stopping.pyx"
+include "held.pyx"
 include "reads.pyx"
 include "follower_reads.pyx"
 include "futile.pyx"

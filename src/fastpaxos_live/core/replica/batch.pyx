@@ -388,6 +388,7 @@ cdef void replica_apply_with_hooks(ReplicaState *replica, const char *value, siz
         c = hook.client
         if hook.kind == WRITE_HOOK:
             expect(at < size, b"each write hook must have an operation")
+            c.round = 0   # no other master has come between the client's earlier reads and this entry
             output = client_begin_reply(c)
             before = buf_size(output) if output != NULL else 0
             if db_unlikely(c.marks) and output != NULL:
@@ -407,6 +408,7 @@ cdef void replica_apply_with_hooks(ReplicaState *replica, const char *value, siz
         elif hook.kind == LITERAL_HOOK:
             local_run_hook(replica, hook, b.extra.data + hook.offset)
         elif hook.kind == SCRIPT_HOOK:
+            c.round = 0
             at = scripts_apply(replica, hook, b.extra.data + hook.offset, &ahead, value, at)
         elif not replica_serving(replica) and (
             hook.kind == LATE_READ_HOOK or db_op_has(b.extra.data + hook.offset, PUBLISHES)

@@ -86,6 +86,8 @@ cdef bint blocking_step(ReplicaState *replica, Client *c, Waiter *w) noexcept no
         if not c.request.needs & NEEDS_TRIES:
             buf_add(&c.request.data, &end, 1)
             return replica_refuse(replica, c, request_op(c))
+    if w.ending and c.sending == SENDING_HELD:
+        return False   # a null says that its try was right to find nothing
     if w.ending == UNBLOCK_ERROR or (w.ending and db_op_code(request_op(c)) != OP_SESSION):
         if w.ending == UNBLOCK_ERROR:
             reply_text(client_begin_reply(c), REPLY_ERR_UNBLOCKED)

@@ -114,6 +114,7 @@ cdef struct Forwarding:
     uint64_t sent_bytes      # of replies
     uint64_t read_bytes      # of these, read by the client
     int end_reason           # why the connection ends, for the origin
+    bint is_backed           # its origin has confirmed the reads that have come so far
     # If its writes are marked (marks.pyx, resuming.pyx).
     uint64_t number          # as in StreamRecord; 0: they are not
     uint64_t origin          # as in StreamRecord, at the master
@@ -207,9 +208,12 @@ cdef struct Client:         # a connection to this replica, or one that a peer f
     uint32_t hooked_reads   # reads hooked since the last time without hooks
     uint64_t hooked_bytes   # upper bound of the hooks' replies, without those of writes that return no value
     Batch *batch            # the one with its last hook
-    uint64_t held_since     # when the lease check of a held reply first failed; 0: it has not
-    uint64_t awaited_serial  # of the frame with its last message, while its reply is held
-    bint reads_before_frame  # so the receipts for that confirm its reads, too
+    # Its held replies (held.pyx).
+    uint64_t round          # of confirmation, which they need; 0: they are confirmed
+    uint64_t awaited_serial  # of the frame with their last message
+    uint64_t held_since     # the end of their first turn; 0: that has not come
+    Buf held                # of HeldReply
+    bint can_withdraw       # `held` has them all
     # Its pipeline: all that it has sent since it last had a reply to each request (replies.pyx).
     uint64_t writes         # requests of the pipeline that have an effect, or may still have one
     uint64_t pipeline_bytes  # received since the pipeline began
@@ -372,6 +376,7 @@ cdef inline uint64_t client_bytes(const Client *c) noexcept nogil:
     # Return the bytes buffered for the client. Both cores compute the same number.
     cdef uint64_t bytes = buf_size(&c.input) + buf_size(&c.output) + buf_size(&c.stream.outbox)
     bytes += buf_size(&c.queue.op) + buf_size(&c.queue.commands) + buf_size(&c.queue.watched) + buf_size(&c.queue.late)
+    bytes += buf_size(&c.held)
     bytes += buf_size(&c.queue.recalled) + buf_size(&c.pushes) + buf_size(&c.stream.kept) + buf_size(&c.stream.own)
     if c.parser.left or c.request.kind != RESP_NOTHING or c.connection == CONNECTION_CALLING:
         bytes += <uint64_t>ARGUMENT_BYTES * c.parser.argc
@@ -441,6 +446,7 @@ cdef void client_empty(Client *c) noexcept nogil:
     client_drop_requests(c)
     resp_free(&c.parser)
     buf_leave(&c.output)
+    buf_leave(&c.held)
 
 
 cdef inline void client_unref(Client *c) noexcept nogil:

@@ -8,6 +8,7 @@ cdef const char *FORWARDED_EXEC = b"FPL.EXEC"   # the name of a forwarded transa
 cdef bint replica_on_frame(void *self, uint32_t peer, const Head *h, const char *payload, size_t size) noexcept nogil:
     cdef ReplicaState *replica = <ReplicaState *>self
     cdef LoginPair logins = LoginPair(h.commit, 0)
+    cdef uint64_t count = h.instance & ~<uint64_t>STREAM_BACKED
     cdef Client *c
     expect(0 < peer <= REPLICAS_MAX, b"the sender of a frame must be a replica")
     c = clients_get(&replica.forwarded[peer], <uint32_t>h.extra)
@@ -18,13 +19,13 @@ cdef bint replica_on_frame(void *self, uint32_t peer, const Head *h, const char 
             size -= LOGIN_PAIR_BYTES
             memcpy(&logins, payload + size, LOGIN_PAIR_BYTES)
         # A request has more than one byte.
-        if h.instance > size and h.instance - size > h.sent:
+        if count > size and count - size > h.sent:
             return False
-        if not h.flags & STREAM_UNMARKED and h.instance and not forward_has_record(payload, size):
+        if not h.flags & STREAM_UNMARKED and count and not forward_has_record(payload, size):
             return False
         if <uint32_t>h.extra >= <uint32_t>STREAMS_MAX:
             return False
-        if h.instance:
+        if count:
             forward_on_requests(replica, peer, h, payload, size, logins)
         else:
             assembly_add(&replica.assemblies[peer], h, payload, size)
@@ -112,9 +113,7 @@ cdef void forward_send_all(ReplicaState *replica) noexcept nogil:
 # At the origin.
 cdef bint replica_forward(ReplicaState *replica, Client *c, uint32_t master) noexcept nogil:
     cdef bint busy = host_away(c)
-    cdef const char *data
     cdef size_t before
-    cdef uint32_t i
     debug_expect(master != replica.settings.log.replica, b"a replica must not forward to itself")
     if c.stream.master != master:
         if busy:
@@ -126,15 +125,12 @@ cdef bint replica_forward(ReplicaState *replica, Client *c, uint32_t master) noe
         c.stream.progress_at, c.stream.has_new_users, c.stream.is_long = replica.now, False, False
         c.stream.number = resuming_number_for(replica, master)
     before = buf_size(&c.stream.outbox)
-    data = c.input.data + c.input.start
     if client_is_exec(c):
-        transaction_pack(c)
+        transaction_pack(c, request_op(c), request_size(c))
     elif db_unlikely(c.waiter != NULL) and buf_size(&c.waiter.request):
         buf_add(&c.stream.outbox, c.waiter.request.data, buf_size(&c.waiter.request))
     else:
-        reply_number(&c.stream.outbox, b'*', c.parser.argc)
-        for i in range(c.parser.argc):
-            reply_bulk(&c.stream.outbox, resp_arg(&c.parser, data, i), c.parser.args[i].size)
+        forward_add_request(c, &c.parser, c.input.data + c.input.start)
     forward_count(c, buf_size(&c.stream.outbox) - before)
     if c.stream.number:
         resuming_keep(c, buf_size(&c.stream.outbox) - before)
@@ -145,6 +141,14 @@ cdef bint replica_forward(ReplicaState *replica, Client *c, uint32_t master) noe
     if c.request.kind == RESP_WATCH and c.queue.watch_stream <= RECALLED:
         c.queue.watch_stream = c.stream.id
     return True
+
+
+cdef inline void forward_add_request(Client *c, const RespParser *parser, const char *data) noexcept nogil:
+    # Add a parsed request to those for another replica.
+    cdef uint32_t i
+    reply_number(&c.stream.outbox, b'*', parser.argc)
+    for i in range(parser.argc):
+        reply_bulk(&c.stream.outbox, resp_arg(parser, data, i), parser.args[i].size)
 
 
 cdef inline void forward_count(Client *c, size_t size) noexcept nogil:
@@ -164,16 +168,16 @@ cdef void forward_begin(ReplicaState *replica, Client *c, uint32_t master) noexc
     c.stream.sent = c.stream.answered = c.stream.received_bytes = c.stream.reported_bytes = c.stream.recalled_in = 0
 
 
-cdef void transaction_pack(Client *c) noexcept nogil:
+cdef void transaction_pack(Client *c, const char *op, size_t size) noexcept nogil:
     # Add the transaction to the requests for another replica. No argument is too long for a request, even if the
     # master has the lower default.
-    cdef size_t at = 0, size = request_size(c), most = u64_min(c.parser.value_bytes_max, VALUE_BYTES_MAX), part
-    debug_expect(client_is_exec(c), b"only EXEC is forwarded as a transaction")
+    cdef size_t at = 0, most = u64_min(c.parser.value_bytes_max, VALUE_BYTES_MAX), part
+    debug_expect(MULTIOPS[db_op_code(op)], b"only EXEC is forwarded as a transaction")
     reply_number(&c.stream.outbox, b'*', <int64_t>(1 + (size + most - 1) // most))
     reply_bulk(&c.stream.outbox, FORWARDED_EXEC, strlen(FORWARDED_EXEC))
     while at < size:
         part = u64_min(size - at, most)
-        reply_bulk(&c.stream.outbox, c.request.data.data + at, part)
+        reply_bulk(&c.stream.outbox, op + at, part)
         at += part
 
 
@@ -222,7 +226,7 @@ cdef bint forward_offer_data(ReplicaState *replica, Client *c, uint32_t count, s
     cdef size_t more = STREAM_RECORD_BYTES if c.stream.number and count else 0
     cdef bint is_sent
     debug_expect(size <= buf_size(&c.stream.outbox), b"a stream's data frame must be within its outbox")
-    h.instance = count
+    h.instance = count | STREAM_BACKED if count and log_backs(&replica.log, c.stream.master, c.stream.number) else count
     h.sent = replica.parted_bytes if c.stream.id == replica.parted else 0
     h.flags = <uint8_t>(<uint32_t>c.resp | <uint32_t>c.attempt << 2 | c.stream.database << 4)
     if db_unlikely(undeclared_are_wanted(replica, c)) and not c.attempt:
@@ -450,11 +454,12 @@ cdef void forward_on_requests(
     if h.number > c.stream.expected or (h.sent and not assembly_take(&replica.assemblies[peer], h, size, &c.input)):
         replica_close(replica, c, CUT_OFF)
         return
-    c.stream.expected += h.instance
+    c.stream.expected += h.instance & ~<uint64_t>STREAM_BACKED
     if not h.flags & STREAM_UNMARKED:
         size -= STREAM_RECORD_BYTES
         memcpy(&record, payload + size, STREAM_RECORD_BYTES)
     c.stream.number, c.stream.origin = record.number, record.origin
+    c.stream.is_backed = h.instance & STREAM_BACKED != 0 and log_is_majority_with(&replica.log, h, record.number)
     c.resp = h.flags & 1 | 2
     c.attempt = h.flags >> 2 & 3
     if db_unlikely(h.flags & STREAM_TRACKED == STREAM_TRACKED):

@@ -6,7 +6,7 @@ cdef bint futile_answer(ReplicaState *replica, Client *c) noexcept nogil:
     cdef Buf *output
     cdef size_t before
     debug_expect(db_may_be_futile(op) and not replica.open.count, b"a futile write must overtake none in the batch")
-    if not futile_is_alone(replica, c) or not futile_has_lease(replica, c):
+    if not futile_is_alone(replica, c) or not futile_is_quick(replica, c):
         return False
     if replica.dbs.shared.is_time_held or clustering_refusal(replica, op, NULL) != NULL:
         return False
@@ -22,7 +22,7 @@ cdef bint futile_answer(ReplicaState *replica, Client *c) noexcept nogil:
         blocking_take_output(replica, c, before)
     replica.reads += 1
     replica.futile_writes += 1
-    replica_hold(replica, c)
+    replica_hold(replica, c, before, NULL)
     return True
 
 
@@ -34,8 +34,8 @@ cdef inline bint futile_is_alone(ReplicaState *replica, Client *c) noexcept nogi
     return connection_quiet(c) and (not c.peer or c.request.needs & NEEDS_TRIES != 0)
 
 
-cdef inline bint futile_has_lease(ReplicaState *replica, const Client *c) noexcept nogil:
-    # Whether the reply will hardly wait for a heartbeat. The check after the run is the one that counts.
-    if c.marks or client_awaits_heartbeat(c):
+cdef inline bint futile_is_quick(ReplicaState *replica, const Client *c) noexcept nogil:
+    # Whether the reply will wait for no lease. The check after the run is the one that counts.
+    if c.marks or replica.settings.logs_futile:
         return False
-    return not replica.settings.quorum_reads and log_may_read(&replica.log)
+    return replica.settings.quorum_reads or log_may_read(&replica.log)

@@ -122,13 +122,6 @@ cdef void messages_follow_reign(ReplicaState *replica) noexcept nogil:
         receipts_begin_count(&m.receipts, m.number if log_level(log) >= LEVEL_RECEIPTS else 0)
 
 
-cdef inline bint messages_is_confirmed(const ReplicaState *replica, Client *c) noexcept nogil:
-    # Whether the messages of a held client are. Each turn asks that before it sends them.
-    if not c.held_since:   # it has read since the last time
-        c.reads_before_frame = c.awaited_serial > replica.messages.serial
-    return c.awaited_serial <= replica.messages.receipts.confirmed
-
-
 cdef bint messages_have_arrived(ReplicaState *replica) noexcept nogil:
     # Whether this master can hand over without a loss of its clients' messages.
     cdef const Messages *m = &replica.messages

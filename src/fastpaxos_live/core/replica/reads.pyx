@@ -1,10 +1,8 @@
-# Reads at the master, and the lease check before their replies leave (PML 5.2).
+# Reads at the master. Their replies are held (held.pyx).
 
 
 cdef bint replica_read(ReplicaState *replica, Client *c) noexcept nogil:
     cdef int what
-    if client_awaits_heartbeat(c):
-        return request_park(replica, c, WAITS_TURN)
     what = connection_read(c)
     if not what:
         return False
@@ -33,11 +31,6 @@ cdef bint replica_read(ReplicaState *replica, Client *c) noexcept nogil:
             watch_renew(replica, request_op(c), 0, True)
     replica_answer_read(replica, c, c.request.command, request_op(c), request_size(c), replica_shown_ms(replica), True)
     return True
-
-
-cdef inline bint client_awaits_heartbeat(const Client *c) noexcept nogil:
-    # Whether replies of earlier reads do. Another read would need a later heartbeat, and delay them, too.
-    return c.sending == SENDING_HELD and c.held_since != 0
 
 
 cdef inline bint db_publishes_after_tests(const char *read) noexcept nogil:
@@ -84,7 +77,7 @@ cdef inline bint request_is_listing(const ReplicaState *replica, Client *c) noex
 # all. Its Listing follows its operation in Request.data, and the keys that were found follow that.
 cdef bint replica_keys(ReplicaState *replica, Client *c) noexcept nogil:
     # Take the next step of the client's KEYS. Return whether it has its reply.
-    cdef size_t size = db_op_size(request_op(c))
+    cdef size_t size = db_op_size(request_op(c)), before = buf_size(&c.output)
     cdef const char *error
     cdef uint64_t work = 0
     cdef Listing listing
@@ -107,7 +100,7 @@ cdef bint replica_keys(ReplicaState *replica, Client *c) noexcept nogil:
         return False
     keys_reply(replica, c, listing.count, error)
     replica.reads += 1
-    replica_hold(replica, c)
+    replica_hold(replica, c, before, NULL)
     return True
 
 
@@ -156,40 +149,3 @@ cdef void keys_reply(ReplicaState *replica, Client *c, uint64_t count, const cha
         buf_clear(&head)
         buf_add(&head, output.data, size)
         c.request.data = head
-
-
-cdef void replica_release_reads(ReplicaState *replica) noexcept nogil:
-    # The lease check (PML 5.2): with a clock sampled after the reads, and before their replies leave.
-    cdef bint covered, is_current, is_published, wants_beat = False
-    cdef size_t count = buf_size(&replica.held) // sizeof(Client *)
-    cdef Client *c
-    if not count:
-        return
-    debug_expect(replica_serving(replica), b"only the master holds replies")
-    covered = not replica.settings.quorum_reads and log_may_read(&replica.log)
-    while count:
-        count -= 1
-        c = client_pop(&replica.held)
-        if c.sending == SENDING_HELD and c.connection != CONNECTION_GONE:
-            is_published = not c.awaited_serial or messages_is_confirmed(replica, c)
-            if not (covered and is_published) and not c.held_since:
-                c.held_since = replica.now
-            is_current = covered or c.reads_before_frame or log_confirmed(&replica.log, c.held_since)
-            if is_current and is_published:
-                c.awaited_serial, c.reads_before_frame = 0, False
-                connection_covered(c)
-                client_touch(replica, c)
-                if c.connection == CONNECTION_WAITING:
-                    replica_queue(replica, c)
-            elif deadline_has_passed(replica, c, c.held_since):   # as in a boost on slow disks
-                replica_end(replica, c, connection_hears(c), deadline_reason_for(replica, c), False)
-            else:
-                client_push(&replica.held, c)
-                wants_beat |= not is_current
-        client_unref(c)
-    if wants_beat and (
-        replica.now >= replica.early_beat_at + replica.settings.log.beat_us // 4
-        or log_confirmed(&replica.log, replica.early_beat_at)  # so those that still wait came after it
-    ):
-        replica.early_beat_at = replica.now
-        log_tick(&replica.log, True)

@@ -90,6 +90,13 @@ cdef inline void client_drop_replies(Client *c) noexcept nogil:
     c.replies = 0
     c.unmuted = 0
     c.unknowns_owed = 0
+    client_forget_held(c)
+
+
+cdef inline void client_forget_held(Client *c) noexcept nogil:
+    buf_clear(&c.held)
+    buf_rest(&c.held, IDLE_BYTES)
+    c.held_since = c.awaited_serial = 0
 
 
 cdef bint replica_reply(ReplicaState *replica, Client *c, const char *reply, size_t size) noexcept nogil:
@@ -123,7 +130,7 @@ cdef void replica_run_rare_read(
 cdef inline void replica_answer_read(
     ReplicaState *replica, Client *c, uint16_t command, const char *read, size_t size, uint64_t time_ms, bint hold
 ) noexcept nogil:
-    # Execute a read, and write its reply, unless the connection ends. `hold`: it needs a lease check.
+    # Execute a read, and write its reply, unless the connection ends. `hold`: it may be stale.
     cdef Buf *output = client_begin_reply(c)
     cdef size_t before
     if output == NULL:
@@ -148,14 +155,7 @@ cdef inline void replica_answer_read(
         blocking_take_output(replica, c, before)
     replica.reads += 1
     if hold or c.awaited_serial > replica.messages.serial:
-        replica_hold(replica, c)
-
-
-cdef void replica_hold(ReplicaState *replica, Client *c) noexcept nogil:
-    # Hold the reply of a read, and all replies after it, until the lease check.
-    if connection_shown(c):
-        client_push(&replica.held, c)
-    c.held_since = 0
+        replica_hold(replica, c, before, <const char *>NULL if read == request_op(c) else read)
 
 
 cdef void client_resume(ReplicaState *replica, Client *c) noexcept nogil:

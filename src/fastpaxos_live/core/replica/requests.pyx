@@ -300,6 +300,8 @@ cdef inline bint request_dispatch(ReplicaState *replica, Client *c) noexcept nog
     if db_unlikely(c.queue.watch_stream != 0) and client_is_exec(c) and not transaction_add_recalled(replica, c):
         return transaction_exec_remote(replica, c)
     if replica_serving(replica):
+        if held_awaits(replica, c):
+            return request_park(replica, c, WAITS_TURN)
         if db_unlikely(replica.clustering.is_alert):
             done = clustering_admit(replica, c)
             if done != GOES_ON:

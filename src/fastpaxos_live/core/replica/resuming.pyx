@@ -171,13 +171,23 @@ cdef bint resuming_suspend(ReplicaState *replica, Client *c, uint32_t lost_link)
     return True
 
 
+cdef void resuming_adopt(ReplicaState *replica, Client *c, uint64_t count) noexcept nogil:
+    # Prepare to keep that many reads for the next master, as if their stream had ended before they were sent.
+    cdef Forwarding *f = &c.stream
+    debug_expect(not buf_size(&f.kept), b"a quiet client must keep no request")
+    forward_begin(replica, c, 0)
+    f.number, f.unanswered, f.is_undecided = 1, count, True   # any master is above 1
+    f.lost_link, f.progress_at = 0, c.held_since or replica.now
+    replica.resuming.has_undecided, replica.resuming.applied = True, 0
+
+
 cdef void resuming_turn(ReplicaState *replica) noexcept nogil:
     # Go on with the streams that are decided.
     cdef Resuming *r = &replica.resuming
     cdef uint32_t master = log_master(&replica.log), i
     cdef uint64_t number = replica.opened if replica_serving(replica) else log_reign_of(&replica.log, master)
     cdef Client *c
-    debug_expect(r.origin != 0, b"only a marked stream can be undecided")
+    debug_expect(r.has_undecided, b"a stream must have ended")
     if r.master != master or r.number != number:
         r.settled_at = replica.now + replica.settings.log.lease_us + replica.settings.log.beat_us
     elif r.applied == log_applied(&replica.log) and r.is_settled == (replica.now >= r.settled_at):

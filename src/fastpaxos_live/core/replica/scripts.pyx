@@ -232,10 +232,10 @@ cdef inline bint scripts_is_command(const char *op) noexcept nogil:
 
 
 cdef bint scripts_may_read(Client *c) noexcept nogil:
-    # Whether the lease can cover the reply to this script, if that sees no more than a read would now.
+    # Whether this script can be answered as a read, if it sees no more than a read would now.
     if db_op_code(request_op(c)) != OP_SCRIPT or c.request.needs & NEEDS_LONG_STEP or c.marks:
         return False
-    return not client_awaits_heartbeat(c) and connection_read(c) == DO_RUN
+    return connection_read(c) == DO_RUN
 
 
 cdef void scripts_answer_read(ReplicaState *replica, Client *c) noexcept nogil:
@@ -246,7 +246,7 @@ cdef void scripts_answer_read(ReplicaState *replica, Client *c) noexcept nogil:
     workspace_move_reply(replica, output)
     count_reply(&replica.counts, output, before, c.request.command)
     replica.reads += 1
-    replica_hold(replica, c)
+    replica_hold(replica, c, before, NULL)
 
 
 cdef size_t scripts_apply(

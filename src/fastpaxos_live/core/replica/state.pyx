@@ -33,6 +33,7 @@ cdef struct Settings:           # see interfaces.Config
     uint64_t used_bytes_max     # for all that the core holds, with the copies of a huge write
     int redirect                # a value of Redirect
     bint quorum_reads           # the lease covers no read
+    bint logs_futile            # a write that does nothing takes an entry all the same
 
 cdef struct ReplicaState:
     Settings settings                      # as given
@@ -57,9 +58,8 @@ cdef struct ReplicaState:
     Buf local_touched                      # the driver must look at them
     Buf forwarded_touched                  # their origins must get replies
     Buf calls                              # the driver answers their requests
-    Buf held                               # their replies wait for the lease check
+    Buf held                               # their replies wait for a lease check or a confirmation
     Buf complaints                         # of Complaint
-    uint64_t early_beat_at                 # when a heartbeat was last sent early, for held replies
     # Scheduling.
     Buf ready                              # clients that can run
     Buf waiting                            # clients that wait for admission, or for a master; retried once a turn
@@ -229,7 +229,9 @@ cdef void replica_turn(ReplicaState *replica, uint64_t boot_us, uint64_t wall_ms
     log_end_turn(&replica.log)
     long_step_inherit(replica)
     replica_evict(replica)
-    replica_release_reads(replica)
+    if buf_size(&replica.held):
+        held_release(replica)
+    log_ask_majority(&replica.log)
     messages_end_turn(replica)
     pushes_end_turn(replica)
     forward_send_all(replica)
@@ -373,7 +375,6 @@ cdef bint replica_is_sound(void *self, const char *value, size_t size) noexcept 
 cdef void replica_on_role(void *self) noexcept nogil:
     # Mastership began or ended.
     cdef ReplicaState *replica = <ReplicaState *>self
-    cdef Client *c
     clustering_on_role(replica)
     if replica_serving(replica):
         debug_expect(replica.dbs.shared.epoch > 0, b"a serving master must have an epoch")
@@ -383,15 +384,10 @@ cdef void replica_on_role(void *self) noexcept nogil:
         mclock_pass_log_time(&replica.clock, replica.time_ms)
         replica_note_master_clock(replica)
         replica.pushes.has_new_epoch = True
-        return
-    forward_end_marked(replica)
-    replica_fail_open(replica, MASTER_CHANGED)
-    c = client_pop(&replica.held)
-    while c != NULL:
-        if c.sending == SENDING_HELD:
-            replica_close(replica, c, MASTER_CHANGED)
-        client_unref(c)
-        c = client_pop(&replica.held)
+    else:
+        forward_end_marked(replica)
+        replica_fail_open(replica, MASTER_CHANGED)
+    held_on_role(replica)
 
 
 cdef void replica_on_opening(void *self, const uint64_t *walls, uint32_t count, uint32_t quorum) noexcept nogil:

@@ -64,7 +64,7 @@ cdef bint workspace_run_timed(Workspace workspace, Client *c) noexcept:
     if is_done and workspace.cost >= cost + COST_TIMED:
         c.request.takes_long = not c.peer
     if is_done and client_is_exec(c) and workspace.answer.startswith(b"-ERR nothing was done"):
-        workspace.answer = workspace.answer[:-2] + <bytes>REPLY_ADVICE_PIPELINE
+        workspace.answer = workspace.answer.removesuffix(b"\r\n") + <bytes>REPLY_ADVICE_PIPELINE
     return is_done
 
 

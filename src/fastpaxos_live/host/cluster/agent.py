@@ -7,6 +7,7 @@ from msgspec.structs import replace
 
 from ...peers.handshake import table_hash_seed
 from ...spec import cluster as spec
+from ..confirmation import is_confirmed
 from ..context import Context
 from ..pushes.hub import Hub
 from . import calls
@@ -173,7 +174,7 @@ class Agent:
                 raise Refusal(calls.DISK_FULL)
             await master.polls.introduce(tuple(cell for cell in request.cells if cell.members))
         if isinstance(request, calls.Look) and not request.fences:
-            if not self._replica.status()["lease_us_left"]:  # no step confirms this view, and it may have a successor
+            if not await is_confirmed(self._context, self._lease_s):  # no step shows that it has no successor
                 raise Refusal(calls.NO_LEASE)
             return
         is_new_work = isinstance(request, calls.Pull | calls.Create | calls.Join)

@@ -3,6 +3,7 @@
 import re
 from collections import deque
 from collections.abc import Callable
+from functools import partial
 from typing import TYPE_CHECKING, NamedTuple
 
 from ...codec.users import table_revision
@@ -255,12 +256,14 @@ class Hub:
     def _keep_watching(self) -> None:
         if self.tracking.modes and not self._is_watching:
             self._is_watching = True
-            self._driver.call_later(self._driver.limits.facts_s, self._watch)
+            self._driver.call_later(self._driver.limits.facts_s, partial(self._watch, self.replica.confirm()))
+            self._driver.touch()
 
-    def _watch(self) -> None:
+    def _watch(self, round: int) -> None:
         self._is_watching = False
         status = self.replica.status()
-        if not (status["lease_us_left"] if status["serving"] else status["master"] and status["caught_up"]):
+        is_master = status["lease_us_left"] and self.replica.is_confirmed(round)
+        if not (is_master if status["serving"] else status["master"] and status["caught_up"]):
             self.tracking.invalidate_all()
             self.outlets.flush()
             self._driver.touch()

@@ -284,6 +284,13 @@ class Replica(LogInterface, ReplicaTools, ReplicaCluster):
     def backlog(self) -> interfaces.Backlog:
         return backlog(self.clients)
 
+    def confirm(self) -> int:
+        self.log.want_round()
+        return self.log.next_round()
+
+    def is_confirmed(self, round: int) -> bool:
+        return self.log.serving() and (round <= self.log.confirmed_round() or self.held.is_covered())
+
     # --- peers
     def close_peer(self, peer: int, channel: int) -> None:
         super().close_peer(peer, channel)

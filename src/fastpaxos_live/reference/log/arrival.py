@@ -175,6 +175,9 @@ class Arrival:
         elif type == F.PAUSE:
             if not self.pause.on_frame(id, frame):
                 raise BadFrame
+        elif type == F.CONFIRM or type == F.CONFIRMED:
+            if not self.events.confirmation.on_frame(id, frame):
+                raise BadFrame
         elif type in F.OF_DRIVER:
             self.pending.keep_for_driver(frame)
         elif not self.host.on_frame(id, frame):

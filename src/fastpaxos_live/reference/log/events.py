@@ -21,6 +21,7 @@ from ...spec.formats import (
 from ...spec.limits import BATCH_BYTES, LATE_MAX, SLOT_BYTES_LARGE, TIME_MS_MAX
 from . import machines as M
 from .catchup import CatchUp
+from .confirmation import Confirmation
 from .disk import LogDisk
 from .divergence import Divergence
 from .entries import Entries
@@ -95,6 +96,7 @@ class Events:
     catchup: CatchUp
     dropped: list[int]
     sub_leases: SubLeases
+    confirmation: Confirmation
     held: deque[Held] = field(default_factory=deque)
     is_started: bool = False  # the replay is over, and the clock is set
     served: bool = False  # whether this replica is master, as last reported to the layer above
@@ -236,6 +238,7 @@ class Events:
     def _report_role(self) -> None:
         if self.is_serving() != self.served:
             self.served = not self.served
+            self.confirmation.on_role(self.served)
             self.host.on_role()
 
     def reconfigure(self) -> None:
@@ -243,6 +246,7 @@ class Events:
         members = self.members
         members.incarnation = self.disk.incarnation = members.own_incarnation()
         members.group = self.disk.frontier()
+        self.confirmation.forget_answers()
         for id in members.ids:
             if (members.voters & ~self.machines.membership.members) >> id & 1:
                 self.raise_event(M.M_ADMITTED, source=id)

@@ -19,7 +19,7 @@ from collections import deque
 from typing import Any, NamedTuple
 
 from ... import interfaces
-from ...codec.frames import Member
+from ...codec.frames import Frame, Member
 from ...interfaces import Channel, DiskRead, DiskWrite, PeerDisk, PeerState, SnapshotFrame
 from ...spec.drops import DROP_REASONS
 from ...spec.formats import CHANGE_BUSY, CHANGE_NOT_MASTER, REMOVED, VOTER
@@ -37,6 +37,7 @@ from ...spec.limits import (
 from . import machines as M
 from .arrival import Arrival
 from .catchup import CatchUp, FetchServer
+from .confirmation import Confirmation
 from .disk import disk_of
 from .divergence import Divergence
 from .entries import LOW_HALF, Entries, InFlight
@@ -130,9 +131,10 @@ class PaxosLog:
         self.server = FetchServer(s, acceptor, disk, entries, peers, members, dropped)
         self.questions = machines.host = Questions(s, clock, disk, entries, members, space, Random(s.seed))
         self.sub_leases = SubLeases(clock, machines)
+        self.confirmation = Confirmation(s, clock, machines, peers, members)
         events = self.events = Events(
             s, host, clock, machines, self.questions, disk, entries, peers, members, pending, divergence, self.catchup,
-            dropped, self.sub_leases)
+            dropped, self.sub_leases, self.confirmation)
         self.serials = Serials(acceptor, disk, peers, members)
         self.lag = Lag(s, clock, acceptor)
         self.pause = HandOverPause(s, clock, machines, disk, peers, self.progress, members, events)
@@ -185,6 +187,7 @@ class PaxosLog:
         self.catchup.poll()
         self.timers.tick(nudge)
         if not nudge:
+            self.confirmation.tick()
             self.pause.tick()
 
     def wakeup(self) -> int:
@@ -193,7 +196,7 @@ class PaxosLog:
             is_unblocked = peer.bulk_blocked and peer.links[1].bulk < BULK_WAITING_BYTES
             if is_unblocked or peer.window.until and self.server.may_read_ahead(peer):
                 return self.time.now
-        return self.time.now if self.pending.is_ready() else self.timers.wakeup()
+        return self.time.now if self.pending.is_ready() else min(self.timers.wakeup(), self.confirmation.wakeup())
 
     # --- mastership
     def serving(self) -> bool:
@@ -336,10 +339,6 @@ class PaxosLog:
         """Return whether the lease covers reads made before the clock was set."""
         return M.reign_may_read(self.machines, self.time.now)
 
-    def confirmed(self, since: int) -> bool:
-        """Return whether a majority has answered a heartbeat that was sent at `since` or later."""
-        return M.reign_confirmed(self.machines, since, self.time.now)
-
     def lease_left(self) -> int:
         """Return the remaining time of the lease in us; 0 except for a master."""
         m, now = self.machines, self.time.now
@@ -352,6 +351,30 @@ class PaxosLog:
         if lease_us == self.events.lease_to_store:  # any other duration is about to be overwritten
             self.events.lease_to_store = 0
             self.events.raise_event(M.M_LEASE_STORED, lease=lease_us)
+
+    # --- confirmations
+    def next_round(self) -> int:
+        return self.confirmation.asked + 1
+
+    def confirmed_round(self) -> int:
+        return self.confirmation.confirmed
+
+    def want_round(self) -> None:
+        """Let `ask_majority` begin the next round."""
+        self.confirmation.is_wanted = True
+
+    def ask_majority(self) -> None:
+        """Begin the round that is wanted, if it is due. The clock must have been sampled after the wish."""
+        if self.confirmation.ask():
+            self.timers.tick(nudge=True)
+
+    def backs(self, master: int, number: int) -> bool:
+        """See `Confirmation.backs`."""
+        return self.confirmation.backs(master, number)
+
+    def is_majority_with(self, frame: Frame, number: int) -> bool:
+        """See `Confirmation.is_majority_with`."""
+        return self.confirmation.is_majority_with(frame, number)
 
     # --- sub-leases
     def note_master_clock(self, ahead_ms: int) -> None:

@@ -194,16 +194,18 @@ class Batches:
         at, replies = VALUE_BYTES, self.replies
         for kind, client, command, data in batch.hooks:
             if kind == WRITE_HOOK:
+                client.round = 0  # no other master has come between the client's earlier reads and this entry
                 replies.execute(client, command, value, at, data, self.clock.time_ms)
                 at += op_size(value, at)
             elif kind == LITERAL_HOOK:
                 client.write(replies.local.renewed(command, data))
             elif kind == SCRIPT_HOOK:
+                client.round = 0
                 at = self._apply_script(client, command, data, value, at)
             elif not self.log.serving() and (kind == LATE_READ_HOOK or op_has(data, PUBLISHES)):
                 client.write(ERR_NOT_DONE[MASTER_CHANGED])  # another master may have newer values, or later messages
             else:  # the same may hold for a late read, if the lease has ended
-                replies.read(client, command, data, self.clock.time_ms, hold=kind == LATE_READ_HOOK)
+                replies.read(client, command, data, self.clock.time_ms, hold=kind == LATE_READ_HOOK, is_late=True)
             client.pending -= 1
             replies.wake(client)
         for _ in range((batch.evicted_bytes > 0) + batch.steps):
@@ -262,7 +264,7 @@ class Batches:
         elif reads_expired(self.dbs, data, 0, self.clock.master_ms()):
             client.write(self.disk_error())  # its key has expired, and the log time can't advance
         else:
-            self.replies.read(client, command, data, self.clock.shown_ms(), hold=True)
+            self.replies.read(client, command, data, self.clock.shown_ms(), hold=True, is_late=True)
 
     def time_out(self, limit: int) -> None:
         """Answer the clients of batches older than `limit` us. Those in flight can still be chosen."""

@@ -129,6 +129,8 @@ class Blocking:
             self.access.check_again(client)
             if not client.needs & NEEDS_TRIES:
                 return self.admission.refuse(client, client.data)
+        if waiter.ending and client.sending == machine.SENDING_HELD:
+            return False  # a null says that its try was right to find nothing
         if waiter.ending == UNBLOCK_ERROR or waiter.ending and op_code(client.data, 0) != OP_SESSION:
             reply = ERR_UNBLOCKED if waiter.ending == UNBLOCK_ERROR else null_array(client.resp)
             self.replies.write_result(client, client.command, reply)

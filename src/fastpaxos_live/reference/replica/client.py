@@ -76,6 +76,15 @@ class Kept(NamedTuple):
     database: int
 
 
+class HeldReply(NamedTuple):
+    """A reply that may have to be withdrawn (held.py)."""
+
+    begin: int  # its offset in the output
+    end: int
+    request: bytes  # in RESP; empty: it is not repeated
+    database: int
+
+
 @dataclass(slots=True)
 class Stream:
     """One end of a forwarded connection: at the origin, which the client is connected to, or at the master."""
@@ -100,6 +109,7 @@ class Stream:
     end_reason: int = 0  # why the connection ends, for the origin
     is_tracked: bool = False  # the origin wants the keys that scripts read (undeclared.py)
     owes_keys: bool = False  # some have found the channel full
+    is_backed: bool = field(default=False, kw_only=True)  # its origin has confirmed the reads that have come so far
     # If its writes are marked (marks.py, resuming.py).
     number: int = 0  # as in StreamRecord; 0: they are not
     origin: int = 0  # as in StreamRecord, at the master
@@ -334,10 +344,14 @@ class Client:
     hooked_bytes: int = 0  # upper bound of their replies, without those of writes that return no value
     hooked_reads: int = 0  # reads hooked since the last time without hooks
     batch: "Batch | None" = None  # the batch with its last hook; None without hooks
-    held_since: int = 0  # when the lease check of a held reply first failed; 0: it has not
-    awaited_serial: int = field(default=0, kw_only=True)  # of the frame with its last message, while its reply is held
-    reads_before_frame: bool = field(default=False, kw_only=True)  # so the receipts for that confirm its reads, too
     last_reply: bytes = b""  # a protocol error, to be sent after the replies to all earlier requests
+    # Its held replies (held.py).
+    round: int = field(default=0, kw_only=True)  # of confirmation, which they need; 0: they are confirmed
+    awaited_serial: int = field(default=0, kw_only=True)  # of the frame with their last message
+    held_since: int = field(default=0, kw_only=True)  # the end of their first turn; 0: that has not come
+    held: list[HeldReply] = field(default_factory=list, kw_only=True)
+    held_bytes: int = field(default=0, kw_only=True)  # that these take in the compiled core
+    can_withdraw: bool = field(default=False, kw_only=True)  # `held` has them all
     # Its pipeline: all that it has sent since it last had a reply to each request (replies.py).
     writes: int = field(default=0, kw_only=True)  # requests of the pipeline that have an effect, or may still have one
     pipeline_bytes: int = field(default=0, kw_only=True)
@@ -429,6 +443,11 @@ class Client:
         self.replies = 0
         self.unmuted = 0
         self.unknowns_owed = 0
+        self.forget_held()
+
+    def forget_held(self) -> None:
+        self.held.clear()
+        self.held_since = self.held_bytes = self.awaited_serial = 0
 
     def unread_bytes(self) -> int:
         """Return the size of the replies that the client has not read, here and on their way."""
@@ -443,7 +462,7 @@ class Client:
     def size(self) -> int:
         """Return the number of buffered bytes, which is the same in both cores."""
         size = len(self.input) + len(self.output) + len(self.pushes) + len(self.stream.outbox) + self.queue.size()
-        size += self.stream.kept_bytes + self.stream.replies_bytes
+        size += self.stream.kept_bytes + self.stream.replies_bytes + self.held_bytes
         calling = self.connection == machine.CONNECTION_CALLING
         if self.parser.under_way() or self.kind != NOTHING or calling:
             size += ARGUMENT_BYTES * len(self.parser.args)
@@ -665,6 +684,7 @@ class Clients:
         self.drop_waiter(client)
         client.drop_requests()
         client.output.clear()
+        client.forget_held()
         self.account(client)
 
     def complain(self, client: Client, reason: int) -> None:

@@ -11,6 +11,7 @@ from ...codec.frames import Frame, frame_decode
 from ...spec.formats import (
     HEADER_BYTES,
     LOGIN_PAIR_BYTES,
+    STREAM_BACKED,
     STREAM_DATA,
     STREAM_RECORD_BYTES,
     STREAM_REFUSED,
@@ -60,6 +61,15 @@ def _relay(client: Client, payload: bytes, count: int) -> None:
         machine.connection_part(client)
 
 
+def request_of(client: Client) -> bytes:
+    """Return the client's request in RESP, for another replica."""
+    args = client.parser.args
+    if is_exec(client):  # its operation, in arguments that are not too long for a request
+        most = min(client.parser.value_bytes_max, VALUE_BYTES_MAX)  # the master may have the lower default
+        args = [FORWARDED_EXEC, *(client.data[at : at + most] for at in range(0, len(client.data), most))]
+    return b"*%d\r\n" % len(args) + b"".join(b"$%d\r\n%b\r\n" % (len(arg), arg) for arg in args)
+
+
 class _Resuming(Protocol):
     """See `resuming.Resuming`."""
 
@@ -93,7 +103,8 @@ class Forwarding:
     def on_frame(self, peer: int, frame: Frame) -> bool:
         """Take a frame of a stream; return False if no replica sends such a frame."""
         if frame.type == STREAM_DATA:
-            logins = frame.commit, 0
+            logins, is_backed = (frame.commit, 0), frame.instance & STREAM_BACKED > 0
+            frame = frame._replace(instance=frame.instance & ~STREAM_BACKED)
             if frame.commit == LOGIN_PAIR:
                 if len(frame.payload) < LOGIN_PAIR_BYTES:
                     return False
@@ -106,7 +117,7 @@ class Forwarding:
             if frame.extra & ID_MASK >= STREAMS_MAX:
                 return False
             if frame.instance:
-                self._on_requests(peer, frame, *logins)
+                self._on_requests(peer, frame, *logins, is_backed)
             else:
                 self.assemblies[peer].add(frame)
             return True
@@ -181,16 +192,13 @@ class Forwarding:
             if busy:
                 return False
             self.begin(client, master)
-        stream, args = client.stream, client.parser.args
+        stream = client.stream
         if busy and stream.request_bytes > FORWARD_BYTES_MAX:
             return False
         if not busy:
             stream.progress_at, stream.has_new_users, stream.is_long = self.clock.now, False, False
             stream.number = self.resuming.number_for(master)
-        if is_exec(client):  # its operation, in arguments that are not too long for a request
-            most = min(client.parser.value_bytes_max, VALUE_BYTES_MAX)  # the master may have the lower default
-            args = [FORWARDED_EXEC, *(client.data[at : at + most] for at in range(0, len(client.data), most))]
-        request = b"*%d\r\n" % len(args) + b"".join(b"$%d\r\n%b\r\n" % (len(arg), arg) for arg in args)
+        request = request_of(client)
         if client.waiter is not None and client.waiter.request:
             request = client.waiter.request
         stream.add(request, client.database)
@@ -253,6 +261,8 @@ class Forwarding:
         login, attempt = client.login, client.attempt << 2 or STREAM_TRACKED * self.undeclared.are_wanted(client)
         if count and client.other_login:  # the master may have newer users, under which only that one is valid
             login, record = LOGIN_PAIR, record + _PAIR.pack(login, client.other_login)
+        if count and self.log.backs(stream.master, stream.number):
+            count |= STREAM_BACKED
         return self.log.frame(
             STREAM_DATA, number=stream.sent, instance=count, sent=self.parted_bytes if stream.id == self.parted else 0,
             flags=resp | stream.database << 4 | attempt, extra=stream.id,
@@ -391,7 +401,7 @@ class Forwarding:
             self.log.send(master, 1, self.log.frame(STREAM_RESET, extra=client.stream.id))
 
     # --- at the master
-    def _on_requests(self, peer: int, frame: Frame, login: int, other: int) -> None:
+    def _on_requests(self, peer: int, frame: Frame, login: int, other: int, is_backed: bool) -> None:
         client = self.clients.forwarded[peer].get(frame.extra & ID_MASK)
         if client is None or client.stream.id < frame.extra:
             if client is not None:
@@ -415,6 +425,7 @@ class Forwarding:
         if not frame.flags & STREAM_UNMARKED:
             stream.number, stream.origin = _RECORD.unpack(requests[-STREAM_RECORD_BYTES:])
             requests = requests[:-STREAM_RECORD_BYTES]
+        stream.is_backed = is_backed and self.log.is_majority_with(frame, stream.number)
         if (client.login, client.other_login) not in ((login, other), (other, login)):
             client.other_login = other
             self.clients.log_in(client, login)

@@ -4,7 +4,6 @@ from ..commands.apply import is_futile, may_be_futile, reads_expired, run_futile
 from . import connection as machine
 from .admission import Admission
 from .client import NEEDS_TRIES, Client
-from .reads import awaits_heartbeat
 from .scripts import GATHERING, Scripts
 
 
@@ -22,13 +21,14 @@ class Futile:
         operation = client.data
         if self.admission.batches.open.count or not may_be_futile(operation):
             return False
-        if not self._is_alone(client) or not self._has_lease(client):
+        if not self._is_alone(client) or not self._is_quick(client):
             return False
         if self.dbs.shared.is_time_held or self.admission.clustering.refusal(operation):
             return False
         # By the log time alone, a lock that has expired would look taken for up to a heartbeat.
         if not is_futile(self.dbs, operation) or reads_expired(self.dbs, operation, 0, self.clock.master_ms()):
             return False
+        before = len(client.output)
         client.writes += 1  # as for any write: a try that finds nothing takes that back
         reply = run_futile(self.dbs, operation, self.clock.time_ms, client.resp)
         client.counts.result(reply, client.command, b"", self.dbs.shared)
@@ -37,7 +37,7 @@ class Futile:
             client.output += reply
         client.counts.reads += 1
         self.answered += 1
-        self.replies.hold(client)
+        self.replies.hold(client, before, b"")
         return True
 
     def _is_alone(self, client: Client) -> bool:
@@ -48,8 +48,9 @@ class Futile:
             return False
         return machine.connection_quiet(client) and (not client.peer or client.needs & NEEDS_TRIES > 0)
 
-    def _has_lease(self, client: Client) -> bool:
-        # Whether the reply will hardly wait for a heartbeat. The check after the run is the one that counts.
-        if client.marks or awaits_heartbeat(client):
+    def _is_quick(self, client: Client) -> bool:
+        # Whether the reply will wait for no lease. The check after the run is the one that counts.
+        config = self.admission.config
+        if client.marks or config.get("logs_futile", False):
             return False
-        return not self.admission.config.get("quorum_reads", False) and self.log.may_read()
+        return config.get("quorum_reads", False) or self.log.may_read()

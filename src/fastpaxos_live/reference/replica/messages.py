@@ -110,12 +110,6 @@ class Messages:
             self._reign, self.remind_at = (log.number(), log.members_instance()), 0
             self.receipts.begin_count(log.number() if log.level() >= LEVEL_RECEIPTS else 0)
 
-    def is_confirmed(self, client: Client) -> bool:
-        """Return whether the messages of a held client are. Each turn asks that before it sends them."""
-        if not client.held_since:  # it has read since the last time
-            client.reads_before_frame = client.awaited_serial > self.serial
-        return client.awaited_serial <= self.receipts.confirmed
-
     def have_arrived(self) -> bool:
         """Return whether this master can hand over without a loss of its clients' messages."""
         return self.clock.now >= self._fetched_at and self.receipts.is_taken_by_all(self._read_serial)

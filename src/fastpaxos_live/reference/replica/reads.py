@@ -1,4 +1,4 @@
-"""Reads at the master, and the lease check before their replies leave (PML 5.2)."""
+"""Reads at the master. Their replies are held (held.py)."""
 
 from ...codec.ops import asks_time, op_code, op_counts, op_database, op_decode, op_has
 from ...spec.limits import LEFT_BY_READS, SHOWN_AHEAD_MS
@@ -12,21 +12,16 @@ from ..store.databases import Databases
 from . import connection as machine
 from .admission import Admission
 from .batch import Batches
-from .client import LATE_READ_HOOK, READ_HOOK, WAITS_TURN, Client, Clients, Scheduler, is_exec, is_listing
+from .client import LATE_READ_HOOK, READ_HOOK, Client, Clients, Scheduler, is_exec, is_listing
 from .clock import Clock
 from .forward import Forwarding
-from .replies import MASTER_CHANGED, Replies
+from .replies import Replies
 from .watched_keys import renew
 
 
 def _publishes_after_tests(read: bytes) -> bool:
     # The lease check can hold back a reply, but not a message. So such tests must not see stale data.
     return op_code(read, 0) in MULTIOPS and op_counts(op_decode(read, 0).arg)[0] > 0 and op_has(read, PUBLISHES)
-
-
-def awaits_heartbeat(client: Client) -> bool:
-    # Whether replies of earlier reads do. Another read would need a later heartbeat, and delay them, too.
-    return client.sending == machine.SENDING_HELD and client.held_since > 0
 
 
 class Reads:
@@ -40,12 +35,9 @@ class Reads:
         self.scheduler, self.replies, self.batches = scheduler, replies, batches
         self.forwarding, self.admission = forwarding, admission
         replies.stamp_ms = clock.stamp_ms
-        self.early_beat_at = 0  # when a heartbeat was last sent early, for replies that wait
 
     def read(self, client: Client) -> bool:
         """Execute a read, or defer it behind the client's writes; return False if it has to wait."""
-        if awaits_heartbeat(client):
-            return self.scheduler.park(client, WAITS_TURN)
         what = machine.connection_read(client)
         if not what:
             return False
@@ -123,51 +115,11 @@ class Reads:
             self.scheduler.queue(client)
             return False
         reply = error or (b":%d\r\n" if is_count else b"*%d\r\n") % listing.count + listing.keys
+        before = len(client.output)
         client.output += reply
         client.replies += 1
         client.counts.result(reply, client.command, b"", shared)
         client.counts.reads += 1
         client.listing = None
-        self.replies.hold(client)
+        self.replies.hold(client, before, b"")
         return True
-
-    def release(self) -> None:
-        """Check the lease (PML 5.2): after the reads, with a clock sampled after them, before their replies leave.
-
-        A reply that the lease does not cover waits for a heartbeat sent after the read. When a majority has answered
-        that heartbeat at this master's number, no other replica can have been master at the time of the read. With
-        `quorum_reads` the lease covers nothing, so no answer depends on clocks.
-        """
-        log, now = self.log, self.clock.now
-        covered = not self.config.get("quorum_reads", False) and log.may_read()
-        held, self.replies.held, wants_beat = self.replies.held, [], False
-        for client in held:
-            if client.sending != machine.SENDING_HELD or client.connection == machine.CONNECTION_GONE:
-                continue
-            is_published = not client.awaited_serial or self.replies.messages.is_confirmed(client)
-            if not (covered and is_published) and not client.held_since:
-                client.held_since = now
-            is_current = client.reads_before_frame or covered or log.confirmed(client.held_since)
-            if is_current and is_published:
-                client.awaited_serial, client.reads_before_frame = 0, False
-                machine.connection_covered(client)
-                self.clients.touch(client)
-                if client.connection == machine.CONNECTION_WAITING:
-                    self.scheduler.queue(client)
-            elif self.admission.deadlines.has_passed(client, client.held_since):  # as in a boost on slow disks
-                self.replies.end(client, machine.connection_hears(client), self.admission.deadlines.reason_for(client))
-            else:
-                self.replies.held.append(client)
-                wants_beat |= not is_current
-        # If the last early heartbeat is confirmed, the replies that still wait came after it.
-        beat_at = self.early_beat_at
-        if wants_beat and (now >= beat_at + self.config["beat_us"] // 4 or log.confirmed(beat_at)):
-            self.early_beat_at = now
-            log.tick(nudge=True)
-
-    def fail_held(self) -> None:
-        """End the connections whose replies wait for a lease check: this replica is no longer the master."""
-        held, self.replies.held = self.replies.held, []
-        for client in held:
-            if client.sending == machine.SENDING_HELD:
-                self.replies.close(client, MASTER_CHANGED)

@@ -42,7 +42,8 @@ class Replies:
         self.clients = clients
         self.scheduler = scheduler
         self.local = Local()
-        self.held: list[Client] = []  # their replies wait for the lease check
+        self.held: list[Client] = []  # their replies wait for a lease check or a confirmation
+        self.hold: Callable[[Client, int, bytes], None]  # `Held` sets it
         self.take_reply: Callable[[Client, bytes, bool, int], bool]  # `Blocking` sets it
         self.stamp_ms: Callable[[], int]  # `Reads` sets it
 
@@ -93,9 +94,9 @@ class Replies:
             client.note_exec_reply(len(reply))
             client.counts.result(reply, command, b"", self.dbs.shared)
 
-    def read(self, client: Client, command: str, data: bytes, time_ms: int, hold: bool) -> None:
-        """Execute a read, and write its reply; `hold`: it needs a lease check."""
-        shared, log_ms = self.dbs.shared, self.dbs.shared.time_ms
+    def read(self, client: Client, command: str, data: bytes, time_ms: int, hold: bool, is_late: bool = False) -> None:
+        """Execute a read, and write its reply; `hold`: it may be stale. `is_late`: the read has waited in a batch."""
+        shared, log_ms, before = self.dbs.shared, self.dbs.shared.time_ms, len(client.output)
         if is_replica(self.dbs):
             time_ms = shared.time_ms = self.stamp_ms()
         self.dbs.is_lone_read = op_code(data, 0) not in CONTAINERS
@@ -105,13 +106,7 @@ class Replies:
         if is_answered:
             client.counts.reads += 1
             if hold or client.awaited_serial > self.messages.serial:
-                self.hold(client)
-
-    def hold(self, client: Client) -> None:
-        """Hold back the reply of a read, and all later ones, until the lease check."""
-        if machine.connection_shown(client):
-            self.held.append(client)
-        client.held_since = 0
+                self.hold(client, before, data if is_late else b"")
 
     def resume(self, client: Client) -> None:
         """Let a client go on if nothing before its next request is outstanding."""

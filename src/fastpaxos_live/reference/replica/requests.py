@@ -35,6 +35,7 @@ from .client import (
     NEEDS_SCRIPT,
     NEEDS_TRIES,
     WAITS_REPLIES,
+    WAITS_TURN,
     Client,
     Clients,
     Scheduler,
@@ -45,6 +46,7 @@ from .client import (
 from .client_pause import Postponing
 from .follower_reads import FollowerReads
 from .forward import FORWARDED_EXEC, Forwarding
+from .held import Held
 from .reads import Reads
 from .replies import CLOSED, MASTER_CHANGED, Replies
 from .stopping import stopping_error
@@ -67,11 +69,11 @@ class Requests:
     def __init__(
         self, log: PaxosLog, dbs: Databases, clients: Clients, scheduler: Scheduler, replies: Replies,
         forwarding: Forwarding, admission: Admission, reads: Reads, follower_reads: FollowerReads,
-        transactions: Transactions, access: Access, tap: Tap, postponing: Postponing, blocking: Blocking,
+        transactions: Transactions, access: Access, tap: Tap, postponing: Postponing, blocking: Blocking, held: Held,
     ) -> None:
         self.log, self.dbs, self.clients, self.scheduler, self.replies = log, dbs, clients, scheduler, replies
         self.forwarding, self.admission, self.reads, self.transactions = forwarding, admission, reads, transactions
-        self.follower_reads, self.access = follower_reads, access
+        self.follower_reads, self.access, self.held = follower_reads, access, held
         self.tap, self.postponing, self.blocking = tap, postponing, blocking
         blocking.execute_once = self._submit
         self.calls: deque[Client] = deque()  # the driver answers their requests
@@ -263,6 +265,8 @@ class Requests:
                 return self.transactions.exec_remote(client)
         clustering = self.admission.clustering
         if self.log.serving():
+            if self.held.awaits(client):
+                return self.scheduler.park(client, WAITS_TURN)
             if clustering.is_alert() and (error := clustering.outage(client.data)):
                 return self.admission.refuse(client, error)
             if clustering.is_alert() and clustering.holds(client):

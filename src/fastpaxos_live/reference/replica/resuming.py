@@ -5,6 +5,7 @@ until the origin applies an epoch that began above the stream's number. By then 
 the last write that took effect. The other requests have done nothing, and never will, so the next master gets them.
 """
 
+from collections.abc import Iterable
 from itertools import islice
 
 from ...codec.ops import op_has, op_size
@@ -78,6 +79,16 @@ class Resuming:
         self.clients.account(client)
         self.has_undecided, self.seen = True, (0, *self.seen[1:])
         return True
+
+    def adopt(self, client: Client, requests: Iterable[Kept]) -> None:
+        """Keep reads for the next master, as if their stream had ended before they were sent."""
+        self.forwarding.begin(client, 0)
+        stream = client.stream
+        for kept in requests:
+            stream.keep(kept)
+        stream.number, stream.unanswered, stream.is_undecided = 1, len(stream.kept), True  # any master is above 1
+        stream.progress_at = client.held_since or self.clock.now
+        self.has_undecided, self.seen = True, (0, *self.seen[1:])
 
     def turn(self) -> None:
         """Go on with the streams that are decided."""

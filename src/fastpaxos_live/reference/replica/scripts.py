@@ -45,7 +45,6 @@ from .connection import DO_RUN, connection_hears, connection_read
 from .long_steps import ANNOUNCED, READY, LongSteps
 from .marks import mark_script, mark_write
 from .reading_scripts import Readers
-from .reads import awaits_heartbeat
 from .watched_keys import renew
 from .workspace import Driver, Workspace
 
@@ -255,9 +254,10 @@ class Scripts:
         return reply[:-2] + ADVICE_PIPELINE if is_limited else reply
 
     def _answer_read(self, client: Client, reply: bytes) -> None:
+        before = len(client.output)
         self.admission.replies.write_result(client, client.command, reply)
         client.counts.reads += 1
-        self.admission.replies.hold(client)
+        self.admission.replies.hold(client, before, b"")
 
     def _run(self, client: Client) -> bool:
         # Returns False if it has done nothing, and must run again.
@@ -299,10 +299,10 @@ class Scripts:
         return True
 
     def _may_read(self, client: Client) -> bool:
-        # Whether the lease can cover the reply to this script, if that sees no more than a read would now.
+        # Whether this script can be answered as a read, if it sees no more than a read would now.
         if op_code(client.data, 0) != OP_SCRIPT or client.needs & NEEDS_LONG_STEP or client.marks:
             return False
-        return not awaits_heartbeat(client) and connection_read(client) == DO_RUN
+        return connection_read(client) == DO_RUN
 
     def _allow(self, client: Client, workspace: Workspace, memory: int) -> None:
         # Gives the request its budget. Without long steps, one that has no script may cost as much as a logged one.

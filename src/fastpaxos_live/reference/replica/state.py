@@ -31,6 +31,7 @@ from .follower_reads import FollowerReads
 from .forward import Forwarding
 from .futile import Futile
 from .handover import Pause
+from .held import Held
 from .messages import Messages
 from .pushes import Pushes
 from .reads import Reads
@@ -72,6 +73,7 @@ class ReplicaState:
         self._resuming = forwarding.resuming = Resuming(forwarding, batches)
         self.admission = admission = Admission(config, clock, log, dbs, scheduler, replies, batches, forwarding)
         admission.memory_used = self.memory_used
+        self.held = Held(config, clock, log, replies, self._resuming, admission.deadlines)
         self.clustering = batches.clustering
         self.limits = ClientLimits(config, clock, clients, replies, forwarding)
         self.pause = Pause(log, clients, replies, batches, forwarding, self.limits)
@@ -91,7 +93,7 @@ class ReplicaState:
         self.blocking = Blocking(self.waiters, admission, self.access, self.tap, self.postponing)
         self.requests = Requests(
             log, dbs, clients, scheduler, replies, forwarding, admission, self.reads, self.follower_reads, transactions,
-            self.access, self.tap, self.postponing, self.blocking)
+            self.access, self.tap, self.postponing, self.blocking, self.held)
         dbs.shared.feed.bytes_max = config.get("feed_bytes", FEED_BYTES)
         self._stranding = Stranding(admission, self.blocking, self.pushes)
         self.watchers = Watchers(clock, log, dbs, admission, self.requests)
@@ -150,7 +152,8 @@ class ReplicaState:
         self.scripts.long_steps.inherit()
         self.limits.evict()
         if self.replies.held:
-            self.reads.release()
+            self.held.release()
+        self.log.ask_majority()
         self.messages.end_turn()
         self.pushes.end_turn(self.times.now)
         self.forwarding.send()
@@ -289,4 +292,4 @@ class ReplicaState:
             self.clustering.on_deposed()
             self.forwarding.end_marked()
             self.batches.fail_open(MASTER_CHANGED)
-            self.reads.fail_held()
+        self.held.on_role()

@@ -8,11 +8,13 @@ from contextlib import suppress
 
 from ...host.context import Context
 from ...host.pushes.hub import Hub
-from ...host.runtime import Cancelled
+from ...host.runtime import Cancelled, sleep
 from ...host.saving import Saving
+from ...spec.levels import LEVEL_CONFIRM
 from ...spec.pushes import MARK_LISTENS
 from ..arguments import SYNTAX, c_text
 from ..clients import Clients
+from ..peers import ASK_CURRENT, CURRENT, ROUND, Answer, Peers, Unreachable
 from ..reply import LATER, OK, CommandError, Encoded
 from ..request import Request
 from ..system import System
@@ -25,6 +27,8 @@ ONLY_FUNCTIONS = (b"rdb-filter-only", b"functions")
 IGNORED = (b"capa", b"listening-port", b"ip-address", b"version")
 NO_STREAM = "ERR a cell sends a dump to `redis-cli --rdb` of 6.2 or later, but no stream of writes to a replica"
 CATCH_UP_S = 10.0  # for an election, and again for a replica that lags
+ANSWER_S = 1.0  # of the master
+ASK_S = 0.005  # between two questions to it
 CLIENT_GONE = "the client is gone"
 
 
@@ -78,7 +82,9 @@ class _Transfer:
 class SyncCommands:
     """The commands that send a dump.rdb, to one client at a time."""
 
-    def __init__(self, host: Context, system: System, clients: Clients, hub: Hub, gate: Gate, saving: Saving) -> None:
+    def __init__(
+        self, host: Context, system: System, clients: Clients, hub: Hub, gate: Gate, saving: Saving, peers: Peers
+    ) -> None:
         self._host = host
         self._system = system
         self._clients = clients
@@ -86,6 +92,8 @@ class SyncCommands:
         self._gate = gate
         self._saving = saving
         self._transfer: _Transfer | None = None  # the last one
+        self._peers = peers
+        peers.serve(ASK_CURRENT, self._tell_current)
 
     def replconf(self, request: Request) -> object:
         args = request.args
@@ -127,12 +135,10 @@ class SyncCommands:
         return LATER
 
     async def _take_snapshot(self, request: Request) -> str:
-        # Waits for a snapshot with all that was chosen when the master is heard next. Returns why there is none, or "".
+        # Waits for a snapshot with all that was acknowledged before the request. Returns why there is none, or "".
         replica = self._host.replica
-        if not await request.until(self._is_current, CATCH_UP_S, replica.status()["granted_us"]):
+        if (wanted := await self._current_instance()) is None:
             return "this replica hears no master, so it may lack writes"
-        status = replica.status()
-        wanted = status["instance_committed"] + status["instances_behind"]
         if not await request.until(lambda: replica.status()["instance_applied"] >= wanted, CATCH_UP_S):
             return "this replica lags: ask the master"
         while self._saving.instance < wanted:  # a snapshot that is under way may have begun too early
@@ -140,8 +146,30 @@ class SyncCommands:
                 return f"no snapshot was taken: {failure}"
         return ""
 
-    def _is_current(self, granted_us: int) -> bool:
-        status = self._host.replica.status()
-        if status["role"] == "master":
-            return status["serving"] and status["lease_us_left"] > 0
-        return bool(status["master"]) and status["granted_us"] != granted_us
+    async def _current_instance(self) -> int | None:
+        # Returns an instance up to which all acknowledged writes lie, by the word of a confirmed master.
+        host, master, round = self._host, 0, 0
+        deadline, granted_us = host.now() + CATCH_UP_S, host.replica.status()["granted_us"]
+        while host.now() < deadline:
+            status, answer = host.replica.status(), None
+            master, round = status["master"], round * (status["master"] == master)  # a round belongs to one master
+            if status["serving"]:
+                answer = self._tell_current(round)
+            elif master and host.replica.levels().current >= LEVEL_CONFIRM:
+                with suppress(Unreachable):
+                    answer = await self._peers.ask(master, ASK_CURRENT, round, ANSWER_S)
+            elif master and status["granted_us"] != granted_us:  # below that level, a heartbeat has to do
+                return status["instance_committed"] + status["instances_behind"]
+            if answer is not None and answer.kind == CURRENT:
+                return answer.number
+            round = answer.number if answer is not None else 0
+            await sleep(ASK_S)
+        return None
+
+    def _tell_current(self, round: int) -> Answer:
+        replica = self._host.replica
+        if round and replica.is_confirmed(round):
+            return Answer(CURRENT, replica.status()["instance_applied"])
+        upcoming = replica.confirm()
+        self._host.touch()
+        return Answer(ROUND, min(round or upcoming, upcoming))  # a higher one is that of an earlier process

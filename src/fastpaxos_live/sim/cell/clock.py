@@ -50,12 +50,14 @@ class Clock:
         """Stop until `resume`; the replica must not take a turn before."""
         self.stopped_at = self._world.now
 
-    def resume(self) -> None:
-        """Go on from where it stopped."""
+    def resume(self, with_wall: bool = False) -> None:
+        """Go on from where it stopped; `with_wall`: the wall clock has stood still, too."""
         if self.stopped_at:
             lost_us = self._world.now - self.stopped_at
             self.boot_offset -= lost_us * self.rate // PPM
             self.wall_behind_ms += lost_us // 1000 + 1  # its time, which goes on from there
+            if with_wall:
+                self.set_wall(self.wall_offset_ms - lost_us // 1000)
             self.stopped_at = 0
 
     def restart(self) -> None:

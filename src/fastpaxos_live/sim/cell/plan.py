@@ -85,7 +85,7 @@ class Plan:
     disk_bytes: int = 0  # capacity of each disk; 0: no limit
     fetch_bytes: int = 0  # of one read for catch-up; 0: as much as `work_max` allows
     limits: dict[str, Any] = field(default_factory=dict)  # fields of `HostLimits` that differ from `small_limits`
-    quorum_reads: bool = False  # a majority answers before each read, whatever the lease says
+    quorum_reads: bool = False  # a majority confirms each read; one seed in four of all plans has that setting
     sub_leases: bool = False  # most processes have that setting; odd seeds of all plans without quorum reads do
     patience_us: int = 0  # silence of a master until others run for election; 0: a lease
     value_bytes_max: int = 1 << 20  # the largest argument of a request

@@ -1,7 +1,7 @@
 """Requests that replicas forward to the master, as the frames between replicas show them."""
 
 
-from ...spec.formats import HEADER_BYTES, STREAM_DATA, STREAM_REPLIES
+from ...spec.formats import HEADER_BYTES, STREAM_BACKED, STREAM_DATA, STREAM_REPLIES
 from ...spec.handover_codes import HAND_BEGUN
 from ..checks.invariants import Violation
 from ..checks.requests import Request
@@ -29,7 +29,7 @@ class Streams:
                     self._parted[node.id, peer] = self.world.now
                 link = node.links.get(stream & 0xFFFFFFFF)
                 if link is not None:
-                    link.forwarded += count
+                    link.forwarded += count & ~STREAM_BACKED
                     link.forward_to = peer
                     link.forward_at = self.world.now
                 continue

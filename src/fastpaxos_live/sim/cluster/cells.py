@@ -180,8 +180,7 @@ class Cells:
             except calls.Refusal as refusal:
                 result = b"-" + str(refusal).encode()
             else:
-                # A plan with quorum reads may have clocks on which no lease can rely.
-                if not is_cell and node.replica.cluster_state().steps < steps and not cell.plan.quorum_reads:
+                if not is_cell and node.replica.cluster_state().steps < steps:
                     raise Violation(f"replica {node.id} of cell {cell.cell_id:x} shows a tool an outdated map")
             self._observe(node)
             reply(result)

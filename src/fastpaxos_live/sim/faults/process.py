@@ -1,6 +1,7 @@
 """Processes that die or pause, and clocks that are wrong."""
 
 from collections.abc import Iterable
+from functools import partial
 from random import Random
 from typing import TYPE_CHECKING
 
@@ -120,14 +121,14 @@ def pause(ctx: FaultContext) -> str | None:
 
 
 def vm_pause(ctx: FaultContext) -> str | None:
-    """Pause a machine together with its clock: to itself, no time has passed, and its lease goes on."""
+    """Freeze a machine with its clocks, or all but the wall clock: to itself, no time passes, and its lease goes on."""
     node = ctx.target()
     if node.replica is None or ctx.world.now < node.paused_until or not ctx.world.plan.quorum_reads:
         return None
     time = ctx.leases(1, 8)
     node.pause(time)
     node.clock.stop()
-    ctx.world.after(time, node.clock.resume)
+    ctx.world.after(time, partial(node.clock.resume, with_wall=ctx.random.random() < 0.5))
     return f"replica {node.id} for {time} us"
 
 

@@ -52,6 +52,7 @@ COLLECTIONS_SHARE = 0.5  # in which clients use collections
 QUEUES_SHARE = 0.5  # in which consumers wait for jobs
 ALWAYS_NEW_SHARE = 0.25  # in which each start has --new
 SICK_SHARE = 0.12  # in which all clocks are corrected; as many with starved replicas, and with slow syncs
+_FROZEN_SHARE = 0.3  # in which reads are confirmed, and machines are frozen with their clocks
 _LONG_FRAMES_SHARE = 0.25  # in which frames of a few KiB count as long
 _SLIPS_SHARE = 0.1  # after which a clumsy operator gets a cell
 
@@ -92,6 +93,9 @@ def draw_plan(random: Draws) -> Plan:
         plan = _with_queues(random, plan, 2 * plan.lease_us)
     if random.happens("long frames", _LONG_FRAMES_SHARE):
         plan = replace(plan, long_frame_bytes=_LONG_FRAME_BYTES, long_entry=True)
+    if random.happens("frozen", _FROZEN_SHARE):
+        frozen = {"vm_pause": random["vm_pause"].choice((3, 10)) * plan.lease_us}
+        plan = replace(plan, quorum_reads=True, faults=plan.faults | frozen)
     plan = _with_sickness(random, plan)
     return _with_changes(random, plan) if random.happens("members", MEMBERS_SHARE) else plan
 

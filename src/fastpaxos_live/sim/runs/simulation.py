@@ -119,7 +119,9 @@ class Simulation:
         self.seed = seed
         self.random = Random(f"{seed} world")
         self.plan = draw(Random(seed))
-        if seed % 2 and not self.plan.quorum_reads:
+        if seed % 4 == 2 and not self.plan.sub_leases:
+            self.plan = replace(self.plan, quorum_reads=True)
+        elif seed % 2 and not self.plan.quorum_reads:
             self.plan = replace(self.plan, sub_leases=True)
         self.core = core
         self.new_replica: Callable[[Config], Replica] = core.Replica
