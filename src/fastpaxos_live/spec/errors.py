@@ -197,7 +197,7 @@ ERR_COST = refusal(
     "work", b"-ERR nothing was done: this would hold up the cell for too long, divide it into smaller requests\r\n"
 )
 # For a transaction, this takes the place of an error's last two bytes: redis-py makes one of each pipeline by default.
-ADVICE_PIPELINE = b", or do without MULTI (in redis-py: pipeline(transaction=False))\r\n"
+ADVICE_PIPELINE = b"; or do without MULTI (in redis-py: pipeline(transaction=False))\r\n"
 ERR_LONG_TRANSACTION = refusal(
     "transaction_size", b"-ERR a transaction has at most %d bytes, or a higher value_bytes_max; divide it"
 ) % PARTS_BYTES_MAX + ADVICE_PIPELINE

@@ -330,7 +330,7 @@ def test_long_transactions(cell: Cell, me: int) -> None:
     multi, execute = request(b"MULTI"), request(b"EXEC")
     assert pipeline(cell, me, multi, *sets, execute, replies=10).endswith(b"*4\r\n" + b"+OK\r\n" * 4)
     reply = pipeline(cell, me, multi, *sets, sets[0], request(b"DEL", b"0"), execute, replies=8)
-    long = b"-ERR a transaction has at most %d bytes, or a higher value_bytes_max; divide it, or do without MULTI "
+    long = b"-ERR a transaction has at most %d bytes, or a higher value_bytes_max; divide it; or do without MULTI "
     long += b"(in redis-py: pipeline(transaction=False))\r\n"
     assert long % PARTS_BYTES_MAX + b"+QUEUED\r\n-EXECABORT " in reply
     assert len(cell.get(cell.master(), b"0") or b"") == len(value)
@@ -380,7 +380,7 @@ KEYS = {  # requests, where `*number` is that many keys, and their replies
     "pairs": (f"MSET *{2 * REQUEST_KEYS_MAX} k x; GET k", f"{MANY}; $1"),
     "a transaction": (
         f"MULTI; DEL k; EXISTS k *{HALF}; MGET k *{HALF}; SET k x; EXEC; EXISTS k",
-        f"+OK; +QUEUED; +QUEUED; {MANY}, *False)); +QUEUED; "
+        f"+OK; +QUEUED; +QUEUED; {MANY}*False)); +QUEUED; "
         "-EXECABORT Transaction discarded because of previous errors.; :1"),
     "a part": (f"MULTI; DEL k *{REQUEST_KEYS_MAX}; EXEC; EXISTS k", f"+OK; {MANY}; -EXECABORT *; :1"),
     "as many as allowed": (f"MULTI; DEL k; EXISTS k *{REQUEST_KEYS_MAX - 2}; EXEC", "+OK; +QUEUED; +QUEUED; *2"),

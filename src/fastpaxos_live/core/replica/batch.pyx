@@ -61,11 +61,11 @@ cdef inline void batch_hook(
     if size:
         buf_add(&b.extra, data, size)
     buf_add(&b.hooks, &hook, sizeof(Hook))
-    if db_unlikely(c.request.waiting_since != 0):
-        batch_note_wait(b, c)
     c.refs += 1
     c.pending += 1
     c.batch = b
+    if db_unlikely(c.request.waiting_since != 0):
+        batch_note_wait(b, c)
 
 
 cdef void batch_note_wait(Batch *b, Client *c) noexcept nogil:
@@ -399,8 +399,8 @@ cdef void replica_apply_with_hooks(ReplicaState *replica, const char *value, siz
                 db_run_next(&replica.dbs, &ahead, value + at, replica.time_ms, c.resp, output)
             at += db_op_size(value + at)
             count_reply(&replica.counts, output, before, hook.command)
-            if output != NULL:
-                client_note_exec_reply(c, buf_size(output) - before, 1)
+            if db_unlikely(c.transaction != TRANSACTION_OUTSIDE) and output != NULL:
+                client_note_outcome(c, buf_size(output) - before, 1)
             if buf_size(&replica.dbs.shared.failures):
                 count_failures(&replica.counts, &replica.dbs.shared.failures, b.extra.data + hook.offset, hook.size)
             if db_unlikely(c.waiter != NULL):

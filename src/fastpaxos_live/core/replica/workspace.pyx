@@ -63,8 +63,9 @@ cdef bint workspace_run_timed(Workspace workspace, Client *c) noexcept:
     log_lap(&replica.log, DOING_SCRIPT, c.request.command, STOPWATCH_LONG)
     if is_done and workspace.cost >= cost + COST_TIMED:
         c.request.takes_long = not c.peer
-    if is_done and client_is_exec(c) and workspace.answer.startswith(b"-ERR nothing was done"):
-        workspace.answer = workspace.answer.removesuffix(b"\r\n") + <bytes>REPLY_ADVICE_PIPELINE
+    if is_done and client_is_exec(c) and workspace.answer.startswith(b"-ERR"):
+        if refusal_limit_of(workspace.answer, len(workspace.answer)):
+            workspace.answer = workspace.answer.removesuffix(b"\r\n") + <bytes>REPLY_ADVICE_PIPELINE
     return is_done
 
 

@@ -9,6 +9,7 @@ from collections import deque
 from collections.abc import Callable
 
 from ...codec.ops import op_code, op_counts, op_decode, op_has, op_places, op_size
+from ...codec.refusals import limit_of
 from ...spec.errors import ADVICE_PIPELINE, ERR_HUGE, ERR_OVERSHOOT
 from ...spec.limits import BATCH_REPLIES_MAX, HOOKED_BYTES_MAX, READ_MARKED_BYTES_MAX, SHOWN_AHEAD_MS
 from ...spec.operations import (
@@ -250,7 +251,7 @@ class Scripts:
         self.admission.refused_memory += reply in (ERR_OVERSHOOT, ERR_HUGE)
         if reply and workspace.reading and (keys := workspace.reading.keys()):
             self.admission.forwarding.undeclared.tell(client, keys)
-        is_limited = reply.startswith(b"-ERR nothing was done") and is_exec(client)
+        is_limited = reply.startswith(b"-ERR") and is_exec(client) and limit_of(reply)
         return reply[:-2] + ADVICE_PIPELINE if is_limited else reply
 
     def _answer_read(self, client: Client, reply: bytes) -> None:
