@@ -11,7 +11,15 @@ from tests.kit.hand import CLIENT, Cell, config
 
 from fastpaxos_live.codec.chunks import state_encode
 from fastpaxos_live.codec.ops import op_encode, op_multiop
-from fastpaxos_live.spec.formats import CREATED_BYTES, ITEM_BYTES, OP_BYTES, SECTION_STATE, STREAM_DATA, STREAM_RESET
+from fastpaxos_live.spec.formats import (
+    CREATED_BYTES,
+    ITEM_BYTES,
+    OP_BYTES,
+    SECTION_STATE,
+    STREAM_BACKED,
+    STREAM_DATA,
+    STREAM_RESET,
+)
 from fastpaxos_live.spec.limits import REQUEST_KEYS_MAX
 from fastpaxos_live.spec.operations import OP_SET, PARTS_BYTES_MAX, PARTS_MAX
 from fastpaxos_live.testing import request
@@ -61,7 +69,7 @@ def test_nothing_leaves_a_follower_before_exec(cell: Cell) -> None:
     talk(cell, me, "MULTI", "SET a 1", "DISCARD")
     assert cell.sent(STREAM_DATA) == []
     talk(cell, me, "MULTI", "SET a 1", "GET a", "EXEC")
-    assert [sent.frame.instance for sent in cell.sent(STREAM_DATA)] == [1]
+    assert [sent.frame.instance & ~STREAM_BACKED for sent in cell.sent(STREAM_DATA)] == [1]
 
 
 def test_only_replicas_send_operations(cell: Cell, me: int) -> None:
