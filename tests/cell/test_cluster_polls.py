@@ -1,6 +1,6 @@
 """What the polls between cells pass on, and what clients see of them."""
 
-from contextlib import ExitStack, contextmanager
+from contextlib import ExitStack, contextmanager, suppress
 
 import pytest
 from tests.kit.clusters import cluster, slots_of, tool
@@ -21,6 +21,15 @@ def subscribers(cell):
         for port in cell.ports.values():
             stack.enter_context(Connection(port)).ask(b"SUBSCRIBE", b"quiet")
         yield
+
+
+def lose_subscribers(cell, ids):
+    with suppress(AssertionError):
+        return wait_until(lambda: not any(cell.info(i)["pubsub_clients"] for i in ids), "their end", WAIT_S / 3)
+
+
+def polls_at(client):
+    return sum(row["calls"] for name, row in client.info("commandstats").items() if "fpl.cluster" in name)
 
 
 def test_each_gain_of_slots_raises_the_epoch(two):
@@ -107,7 +116,27 @@ def test_a_message_that_dies_with_its_master_closes_the_subscribers_of_other_cel
                 client.publish("news", bytes(5 << 20))
             one.kill(one.master())
             other.resume(master)
-            wait_until(lambda: not any(other.info(i)["pubsub_clients"] for i in other.ids), "their end")
+            assert lose_subscribers(other, other.ids)
+
+
+@pytest.mark.long
+def test_a_fetched_message_that_dies_with_its_master_closes_the_subscribers_of_that_cell(tmp_path):
+    with cluster(tmp_path, 2, replicas=3, lease={"election_timeout_ms": 5000}) as (one, other), subscribers(other):
+        followers = {*other.ids} - {master := other.master()}
+        with one.client(one.master()) as client, other.client(master).pubsub() as far:
+            far.subscribe("news")
+            far.get_message(timeout=WAIT_S)
+            wait_until(lambda: client.publish("news", "first") + 1 and far.get_message(timeout=1), "the polls")
+            for i in followers:
+                other.pause(i)
+            client.publish("news", bytes(8 << 20))  # more than their sockets take
+            wait_until(lambda: len(far.get_message(timeout=WAIT_S)["data"]) == 8 << 20, "the message")
+            before = polls_at(client)
+            wait_until(lambda: polls_at(client) > before + 1, "another poll")
+            other.kill(master)
+        for i in followers:
+            other.resume(i)
+        assert lose_subscribers(other, followers)
 
 
 @pytest.mark.long

@@ -282,6 +282,9 @@ IN_PROGRAMS = {
     "a new master does not ask what another cell has got of its predecessor": (
         "host/cluster/polls", "and (poll.epoch, poll.serial) < self._inherited", "and False",
         polls.test_a_message_that_dies_with_its_master_closes_the_subscribers_of_other_cells),
+    "a poll confirms messages that only its master has": (
+        "host/cluster/polls", "own.id if reign.replica.message_state().confirmed >= relayed else 0", "own.id",
+        polls.test_a_fetched_message_that_dies_with_its_master_closes_the_subscribers_of_that_cell),
     "a snapshot heals the log without a record of its new beginning": (
         "host/snapshot_files", "await self._begin_after(handles[kept[-1]], self._undo.keep)", "pass",
         lambda folder: scrub.test_two_damaged_logs_do_not_stop_the_cell(folder, "cython")),
