@@ -10,7 +10,9 @@ cdef bint handover_settle(ReplicaState *replica) noexcept nogil:
     if replica_serving(replica):
         for i in range(SLOTS):
             is_quiet = is_quiet and replica.in_flight[i] == NULL
-        if not is_quiet or buf_size(&replica.open.hooks) or buf_size(&replica.held) or not messages_have_arrived(replica):
+        if not is_quiet or buf_size(&replica.open.hooks) or buf_size(&replica.held):
+            return False
+        if not messages_have_arrived(replica):
             return False
     for i in range(replica.clients.capacity):   # a master may have streams to itself
         if replica.clients.items[i] != NULL and not handover_settle_forwarded(replica, replica.clients.items[i]):

@@ -59,7 +59,7 @@ cdef void marks_append(Batch *b) noexcept nogil:
 
 
 cdef inline bint marks_publishes(const char *op) noexcept nogil:
-    # Its messages may have died with the master, and no reply could say so; from LEVEL_RECEIPTS on only if it is a read.
+    # Its messages may have died with the master, and no reply could say so. From LEVEL_RECEIPTS on, only a read's.
     return db_op_has(op, PUBLISHES)
 
 
