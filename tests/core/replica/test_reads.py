@@ -3,7 +3,7 @@
 from random import Random
 
 import pytest
-from tests.kit.hand import CLIENT, LEASE_US, Cell
+from tests.kit.hand import CLIENT, Cell
 
 from fastpaxos_live.mutants.core_mutant import load_mutant
 from fastpaxos_live.spec.formats import ACCEPT, LEARN
