@@ -714,7 +714,7 @@ cdef void replica_end_idle(ReplicaState *replica) noexcept nogil:
     # Like Redis's `timeout`: end clients that neither send nor read anything, and wait for nothing.
     cdef Client *c
     cdef uint32_t i
-    if not replica.idle_us or replica.now < replica.idle_at:
+    if replica.now < replica.idle_at:
         return
     replica.idle_at = replica.now + IDLE_US
     for i in range(replica.clients.capacity):

@@ -78,8 +78,6 @@ cdef bint client_pause_script_may_write(const char *op) noexcept nogil:
 
 cdef void client_pause_turn(ReplicaState *replica) noexcept nogil:
     cdef uint32_t peer, id
-    if not replica.postponing.has_forwarded:
-        return
     debug_expect(replica.postponing.mode != PAUSE_NONE, b"no request stays postponed after the pause")
     if not client_pause_takes_forwarded(replica):
         client_pause_resume_forwarded(replica)

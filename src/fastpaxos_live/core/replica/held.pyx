@@ -24,43 +24,48 @@ cdef inline void replica_hold(ReplicaState *replica, Client *c, size_t before, c
     c.round = 0 if c.stream.is_backed else log_next_round(&replica.log)
     if not replica.settings.quorum_reads or c.peer or log_quorum(&replica.log) == 1:
         c.can_withdraw = False
-    else:
-        held_note(c, before, late)
-
-
-cdef void held_note(Client *c, size_t before, const char *late) noexcept nogil:
-    cdef HeldReply reply = HeldReply(<uint32_t>before, <uint32_t>buf_size(&c.output), 0, <uint16_t>c.database, False)
-    cdef const char *request = c.input.data + c.input.start
-    cdef bint is_current = late == NULL
-    cdef const char *read = <const char *>request_op(c) if is_current else late
-    debug_expect(before <= buf_size(&c.output) == reply.end, b"a held reply must be within the output")
-    if (
-        db_op_has(read, PUBLISHES) or (is_current and c.request.needs & NEEDS_OUTCOME)
-        or c.hearing != HEARING_ALL
+    elif db_unlikely(
+        late != NULL or c.request.needs or c.hearing != HEARING_ALL or CONTAINERS[db_op_code(request_op(c))]
+        or PUBLISHES[db_op_code(request_op(c))]
     ):
+        held_note_other(c, before, late)
+    else:   # the short way of a GET
+        held_add(c, before, c.input.data + c.input.start, c.request.consume, False)
+
+
+cdef inline void held_add(Client *c, size_t before, const char *request, size_t size, bint is_exec) noexcept nogil:
+    cdef HeldReply reply = HeldReply(
+        <uint32_t>before, <uint32_t>buf_size(&c.output), <uint32_t>size, <uint16_t>c.database, is_exec)
+    cdef char *at
+    debug_expect(before < buf_size(&c.output) == reply.end and not c.held.start, b"a held reply must be in the output")
+    buf_reserve(&c.held, HELD_BYTES + size)
+    at = c.held.data + c.held.end
+    c.held.end += HELD_BYTES + size
+    memcpy(at, &reply, HELD_BYTES)
+    bytes_copy(at + HELD_BYTES, request, size)
+
+
+cdef void held_note_other(Client *c, size_t before, const char *late) noexcept nogil:
+    cdef const char *read = <const char *>request_op(c) if late == NULL else late
+    if db_op_has(read, PUBLISHES) or (late == NULL and c.request.needs & NEEDS_OUTCOME) or c.hearing != HEARING_ALL:
         c.can_withdraw = False
-        return
-    if reply.begin == reply.end:   # a try that has found nothing has no reply
-        return
-    if is_current and c.waiter == NULL:
-        if not client_is_exec(c):
-            reply.request_size = <uint32_t>c.request.consume
-        # The tests of watched keys were renewed by what this master knows, so they must not run at another one.
-        elif not db_op_counted(db_op_arg(request_op(c)), 0):
-            request, reply.request_size, reply.is_exec = request_op(c), <uint32_t>request_size(c), True
-    buf_reserve(&c.held, HELD_BYTES + reply.request_size)
-    memcpy(c.held.data + c.held.end, &reply, HELD_BYTES)
-    c.held.end += HELD_BYTES
-    buf_add(&c.held, request, reply.request_size)
+    elif before == buf_size(&c.output):
+        return   # a try that has found nothing has no reply
+    elif late != NULL or c.waiter != NULL:
+        held_add(c, before, read, 0, False)
+    elif not client_is_exec(c):
+        held_add(c, before, c.input.data + c.input.start, c.request.consume, False)
+    else:   # the tests of watched keys were renewed by what this master knows, so they must not run at another one
+        held_add(c, before, read, 0 if db_op_counted(db_op_arg(read), 0) else request_size(c), True)
 
 
 cdef inline bint held_awaits(const ReplicaState *replica, const Client *c) noexcept nogil:
     # Whether the client's next request has to wait: another read would delay the earlier replies.
-    if c.sending != SENDING_HELD:
-        return False
+    if not c.held_since:
+        return c.held.end > FORWARD_BYTES_MAX
     return (
         0 < c.round < log_next_round(&replica.log) or 0 < c.awaited_serial <= replica.messages.serial
-        or buf_size(&c.held) > FORWARD_BYTES_MAX)
+        or c.held.end > FORWARD_BYTES_MAX)
 
 
 cdef inline bint held_is_covered(ReplicaState *replica) noexcept nogil:

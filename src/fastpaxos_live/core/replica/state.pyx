@@ -216,14 +216,17 @@ cdef void replica_turn(ReplicaState *replica, uint64_t boot_us, uint64_t wall_ms
     replica_time_out(replica)
     if db_unlikely(deadlines_want_turn(replica)) and deadlines_turn(replica):
         scripts_release(replica)
-    replica_end_idle(replica)
+    if replica.idle_us:
+        replica_end_idle(replica)
     access_end_strangers(replica)
     count_rate(&replica.counts, replica.now)
     tap_settle(replica)
-    client_pause_turn(replica)
+    if db_unlikely(replica.postponing.has_forwarded):
+        client_pause_turn(replica)
     replica_track_master(replica)
     stranding_turn(replica)
-    watchers_serve(replica)
+    if buf_size(&replica.watchers.waiting):
+        watchers_serve(replica)
     log_lap(&replica.log, DOING_UPKEEP, 0, 0)
     replica_schedule(replica)
     log_end_turn(&replica.log)
@@ -234,7 +237,8 @@ cdef void replica_turn(ReplicaState *replica, uint64_t boot_us, uint64_t wall_ms
     log_ask_majority(&replica.log)
     messages_end_turn(replica)
     pushes_end_turn(replica)
-    forward_send_all(replica)
+    if buf_size(&replica.blocked) or buf_size(&replica.forwarded_touched):
+        forward_send_all(replica)
     if log_awaits_quiet(&replica.log) and handover_settle(replica):
         log_note_quiet(&replica.log, not replica.stopping)
     replica.memory_peak = u64_max(replica.memory_peak, replica_memory_used(replica))

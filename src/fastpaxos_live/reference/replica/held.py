@@ -57,10 +57,8 @@ class Held:
 
     def awaits(self, client: Client) -> bool:
         """Return whether the client's next request has to wait: another read would delay the earlier replies."""
-        if client.sending != machine.SENDING_HELD:
-            return False
         is_asked = 0 < client.round < self.log.next_round() or 0 < client.awaited_serial <= self.replies.messages.serial
-        return is_asked or client.held_bytes > FORWARD_BYTES_MAX
+        return client.held_since > 0 and is_asked or client.held_bytes > FORWARD_BYTES_MAX
 
     def is_covered(self) -> bool:
         """Return whether all that this master has read so far needs no confirmation."""
