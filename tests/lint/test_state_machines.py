@@ -59,14 +59,14 @@ def test_machines_take_events_in_the_listed_order() -> None:
 
 
 def test_only_events_change_a_connection() -> None:
-    """A client has no state except that of its machines, and no flags except its settings and what it waits in."""
+    """A client has no state except that of its machines, and no flags except its settings and that of its held replies."""
     package = ROOT / "src/fastpaxos_live"
     state = re.compile(r"\b(?:c|client)\.(?:connection|sending|receiving|transaction) = ")
     files = [*(package / "reference").rglob("*.py"), *(package / "core").rglob("*.pyx")]
     changed = {path.name for path in files if state.search(path.read_text())}
     assert changed == {"invariants.pyx"}  # corrupts clients on purpose, to test its checks
     client = (package / "core/replica/client.pyx").read_text().partition("cdef struct Client:")[2].partition("\n\n")[0]
-    assert re.findall(r"bint (\w+)", client) == ["redirect", "readonly", "packs"]
+    assert re.findall(r"bint (\w+)", client) == ["redirect", "readonly", "packs", "can_withdraw"]
 
 
 def test_assignments_to_machines_are_seen(tmp_path: Path) -> None:
