@@ -164,7 +164,7 @@ def test_a_master_without_a_lease_shows_no_map_and_says_why(tmp_path):
         for i in {*cell.ids} - {master}:
             cell.kill(i)
         wait_until(lambda: not cell.info(master)["lease_held"], "the end of the lease")
-        with closing(remote), pytest.raises(CommandFailed, match="its master holds no lease"):
+        with closing(remote), pytest.raises(CommandFailed, match="no majority confirms its master"):
             remote.look(0)
 
 
