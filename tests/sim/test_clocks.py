@@ -113,6 +113,7 @@ def test_deadlines_in_a_cluster_may_move_with_the_offset_of_a_drifting_clock(mon
 @pytest.mark.long
 def test_a_run_may_end_before_a_lag_has_become_an_offset(monkeypatch: pytest.MonkeyPatch) -> None:
     """The slowest clock is elected, and after a restart of all its successor doesn't count the downtime."""
+    monkeypatch.setattr("fastpaxos_live.host.timekeeper.Timekeeper._borrow_time", lambda *_: None)  # no facts in time
 
     def draw(random: Random) -> Plan:
         return replace(PLANS["failover"](random), faults={}, wall_offset_ms=(-300, -700, -300), think_us=50_000)
