@@ -104,6 +104,14 @@ def founded(cell: Cell) -> Cell:
 
 
 @pytest.mark.long
+def test_a_replica_that_joins_does_not_inherit_the_trust_in_clocks(tmp_path: Path, join) -> None:
+    with Cell(tmp_path, 1, lease=LEASE, reads="lease") as cell:
+        new = join("new", founded(cell).ports[1])
+        new.wait_for("member promote")
+        assert cell.info(1)["reads"] == "lease" and b"\nreads:quorum\r" in ask(new.port, "INFO")
+
+
+@pytest.mark.long
 def test_a_cell_of_one_moves_to_a_replica_that_joins(tmp_path: Path, join) -> None:
     with Cell(tmp_path, 1, lease=LEASE) as cell:
         new = join("new", founded(cell).ports[1])

@@ -2,12 +2,16 @@
 
 import json
 import re
+from contextlib import closing
 from pathlib import Path
 from threading import Event, Thread
 
 import pytest
 
-from fastpaxos_live.testing import Cell, Closed, Connection, wait_until
+from fastpaxos_live.ops.backup import snapshot
+from fastpaxos_live.ops.remote.query import Asker
+from fastpaxos_live.testing import HOST, Cell, Closed, Connection, wait_until
+from fastpaxos_live.text import Address
 
 SHORT = {"replica_ms": 400, "master_ms": 350}
 LONG = {"replica_ms": 2500, "master_ms": 2200}
@@ -96,3 +100,15 @@ def test_leases_are_changed_in_a_rolling_restart(tmp_path: Path) -> None:
         counter.wait_on(20)
         assert counter.reads > 50
         assert counter.stale == []
+
+
+@pytest.mark.long
+def test_a_backup_does_not_trust_the_lease_of_a_master(tmp_path):
+    with Cell(tmp_path, lease={"replica_ms": 12_000, "master_ms": 11_000}) as cell, closing(Asker(0.5)) as asker:
+        master = cell.wait_ready()
+        source = snapshot._Replica(asker, Address(HOST, cell.ports[master]))
+        wait_until(lambda: (found := source.master()) and found.is_current, "a current master")
+        for other in {*cell.ids} - {master}:
+            cell.pause(other)
+        wait_until(lambda: (found := source.master()) and not found.is_current, "a master without a majority")
+        assert cell.info(master)["lease_held"]

@@ -59,7 +59,7 @@ def test_machines_take_events_in_the_listed_order() -> None:
 
 
 def test_only_events_change_a_connection() -> None:
-    """A client has no state except that of its machines, and no flags except its settings and that of its held replies."""
+    """A client has no state except that of its machines, and no flags but its settings and that of held replies."""
     package = ROOT / "src/fastpaxos_live"
     state = re.compile(r"\b(?:c|client)\.(?:connection|sending|receiving|transaction) = ")
     files = [*(package / "reference").rglob("*.py"), *(package / "core").rglob("*.pyx")]

@@ -114,3 +114,15 @@ def test_time_is_read_when_the_requests_ahead_of_it_have_run(cell, lines):
     cell.services[cell.at]._system.wall_ns = wall_ns
     heard = cell.ask("a", f"INCR n; {lines}") + cell.ask("a", "PING")
     assert request(b"%d" % (1 + lines.partition("TIME")[0].count("INCR")), b"0") in heard
+
+
+def test_a_transaction_that_no_majority_has_confirmed_has_no_effect_and_keeps_its_connection(core):
+    cell = opened(core, "master", quorum_reads=True)
+    cell.cut.update((cell.at, other, channel) for other in cell.ids for channel in (0, 1))
+    assert cell.ask("a", f"MULTI; GET k; TIME; {effects(cell)}; SELECT 1") == OK + 7 * QUEUED
+    assert cell.ask("a", "EXEC") == b""
+    cell[cell.at].pretend_deposed()
+    cell.cut.clear()
+    cell.idle()
+    assert cell.heard("a").startswith(b"-TRYAGAIN ") and b" db=0 " in cell.ask("a", "CLIENT INFO")
+    assert_no_effect(cell)

@@ -207,6 +207,22 @@ def test_a_pop_does_not_time_out_by_what_a_former_master_has(core):
     assert_refused(core, [b"BLPOP list 0.001"], CHANGED)
 
 
+def test_a_read_is_not_repeated_in_the_database_before_a_skipped_select(core):
+    cell, old, _ = frozen_and_replaced(core)
+    replica = cell.replicas[old]
+    cell.isolate(old)
+    replica.confirm()
+    cell.run(10 * STEP_US)  # so the open round is late, and the next one does not begin
+    cell.feed_client(old, b"GET key", b"CLIENT REPLY SKIP", b"SELECT 1", b"GET key")
+    assert replica.drain_calls()
+    replica.mute_client(CLIENT, 1)
+    replica.answer(CLIENT, OK)
+    cell.run(5 * STEP_US)
+    cell.cut.clear()
+    cell.until(lambda: replica.is_closing(CLIENT) or cell.replies[old])
+    assert cell.replies[old] == b""
+
+
 def test_a_follower_of_five_does_not_confirm_alone(core):
     cell, old = filled(core, 5)
     follower, *others = cell.others(old)

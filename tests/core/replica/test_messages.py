@@ -357,3 +357,24 @@ def test_level_7_has_no_receipts(core):
     assert cell.fail_over() == [[1, 9], [1, 9]]
     assert {sent.frame.sent for sent in cell.sent(PUBLISHED)} == {0}
     assert max(sent.frame.type for sent in cell.wire) <= 45  # the last type of that level
+
+
+def test_a_follower_whose_promise_is_not_on_disk_holds_up_no_hand_over(core):
+    cell = Listening(core, boost_us=2 * LEASE_US)
+    successor, stalled = cell.followers
+    cell.held, number = {stalled}, cell.replicas[cell.old].status()["sequence_number"]
+    cell.until(lambda: cell.replicas[cell.old].status()["sequence_number"] > number)
+    cell.run(2 * BEAT_US)
+    assert cell.ask(cell.old, b"PUBLISH c 1") == ZERO
+    cell.replicas[cell.old].hand_over(successor)
+    cell.until(lambda: cell.serving() == [successor], BEAT_US)
+
+
+def test_publish_waits_for_no_write_on_the_disks_of_the_followers(core):
+    cell = Listening(core)
+    cell.held = set(cell.followers)
+    cell.replicas[cell.old].open_client(CLIENT + 1)
+    cell.replicas[cell.old].feed_client(CLIENT + 1, b"SET a 1\r\n")
+    cell.run(5000)
+    cell.feed_client(cell.old, b"PUBLISH c 1")
+    cell.until(lambda: cell.replies[cell.old] == ZERO, 10_000)

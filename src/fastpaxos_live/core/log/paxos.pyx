@@ -199,6 +199,7 @@ cdef void log_tick(Log *log, bint nudge) noexcept nogil:
     catchup_poll(log)
     timers_tick(log, nudge)
     if not nudge:
+        serials_look(log)
         if confirmation_is_open(log):
             confirmation_tick(log)
         handover_tick(log)

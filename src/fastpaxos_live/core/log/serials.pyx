@@ -24,11 +24,16 @@ cdef void log_note_serial(Log *log, uint64_t number, SerialRecord record) noexce
         own[0] = record
 
 
+cdef inline void serials_look(Log *log) noexcept nogil:
+    # Note a new promise. Each tick does, so that no later write counts as a part of it.
+    if log.serials.promised != log.machines.acceptor.promised:
+        log.serials.promised, log.serials.group = log.machines.acceptor.promised, disk_frontier(&log.disk)
+
+
 cdef uint64_t log_durable_promise(Log *log) noexcept nogil:
     # Return the highest number promised, or 0 if a restart could lose it.
     cdef Serials *s = &log.serials
-    if s.promised != log.machines.acceptor.promised:
-        s.promised, s.group = log.machines.acceptor.promised, disk_frontier(&log.disk)
+    serials_look(log)
     return s.promised if s.group <= log.disk.durable_group else 0
 
 

@@ -47,11 +47,12 @@ cdef inline void held_add(Client *c, size_t before, const char *request, size_t 
 
 cdef void held_note_other(Client *c, size_t before, const char *late) noexcept nogil:
     cdef const char *read = <const char *>request_op(c) if late == NULL else late
-    if db_op_has(read, PUBLISHES) or (late == NULL and c.request.needs & NEEDS_OUTCOME) or c.hearing != HEARING_ALL:
+    cdef bint selects = late == NULL and c.transaction == TRANSACTION_EXECUTED and not c.queue.is_withheld
+    if selects or db_op_has(read, PUBLISHES) or c.hearing != HEARING_ALL:
         c.can_withdraw = False
     elif before == buf_size(&c.output):
-        return   # a try that has found nothing has no reply
-    elif late != NULL or c.waiter != NULL:
+        return   # a try that has found nothing has no reply, and a withheld one none yet
+    elif late != NULL or c.waiter != NULL or c.request.needs & NEEDS_OUTCOME:
         held_add(c, before, read, 0, False)
     elif not client_is_exec(c):
         held_add(c, before, c.input.data + c.input.start, c.request.consume, False)
@@ -142,6 +143,10 @@ cdef void held_withdraw(ReplicaState *replica, Client *c, int reason) noexcept n
     if c.waiter != NULL and c.waiter.state in (WAITER_DUE, WAITER_PARKED):   # it relies on what a try has read
         blocking_drop(replica, c)
         client_answer(c, RESP_REPLY, error)
+    elif c.queue.is_withheld:   # its late notes have not run
+        queue_drop_late(&c.queue)
+        c.queue.next = c.database
+        client_write_text(c, error)
     elif reason == MASTER_CHANGED and c.waiter == NULL:
         held_repeat_last(replica, c)
     held_refuse(c, error)

@@ -18,6 +18,7 @@ cdef struct Receipts:
     uint32_t owed_to                    # a master; 0: there is none
     uint64_t owed_at                    # the number of that master
     Serial owed
+    bint is_announced                   # a receipt that does not count has gone ahead of that one
 
 
 cdef inline bint serial_is_before(Serial one, Serial other) noexcept nogil:
@@ -81,15 +82,17 @@ cdef bint receipts_is_taken_by_all(ReplicaState *replica, uint64_t serial) noexc
 # At the others.
 cdef void receipts_owe(Receipts *r, uint32_t peer, uint64_t number, Serial serial) noexcept nogil:
     if not r.owed_to or not serial_is_before(serial, r.owed):
-        r.owed_to, r.owed_at, r.owed = peer, number, serial
+        r.owed_to, r.owed_at, r.owed, r.is_announced = peer, number, serial, False
 
 
 cdef void receipts_send(ReplicaState *replica) noexcept nogil:
-    # Send the receipt that is owed. A voter's waits for the promise with which it counts.
+    # Send the receipt that is owed. A voter's is sent again once it has the promise with which it counts.
     cdef Receipts *r = &replica.messages.receipts
     cdef Head h = log_head(&replica.log, RECEIPT, r.owed.epoch)
+    cdef bint is_final
     debug_expect(r.owed_to > 0, b"a receipt must have a receiver")
     h.instance, h.sent = r.owed.number, log_durable_promise(&replica.log)
-    if h.sent >= r.owed_at or not log_incarnation(&replica.log):
+    is_final = h.sent >= r.owed_at or not log_incarnation(&replica.log)
+    if is_final or not r.is_announced:   # a hand-over must not wait for this replica's disk
         log_send(&replica.log, r.owed_to, 1, &h, NULL, 0)
-        r.owed_to = 0
+    r.owed_to, r.is_announced = 0 if is_final else r.owed_to, True

@@ -252,6 +252,7 @@ cdef void replica_mute(ReplicaState *replica, Client *c, int how) noexcept nogil
         connection_skip(c)
     else:
         connection_mute(c)
+    c.can_withdraw = False   # a request without a reply may come between two held ones
     c.unmuted, c.ignores_replies = buf_size(&c.output), c.hearing != HEARING_ALL
 
 

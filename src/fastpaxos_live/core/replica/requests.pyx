@@ -334,8 +334,8 @@ cdef bint transaction_exec_for_outcome(ReplicaState *replica, Client *c) noexcep
     # of the next request does.
     cdef bint sent = True
     cdef int what
-    debug_expect(c.queue.next != c.database or buf_size(&c.queue.late) > 0, b"something must depend on the outcome")
     if connection_depart(c):
+        debug_expect(c.queue.next != c.database or buf_size(&c.queue.late) > 0, b"something must depend on the outcome")
         sent = request_submit(replica, c)
         replica_charge(replica, request_size(c) if sent else 0)
     if c.queue.is_withheld and c.sending == SENDING_HELD:

@@ -1,6 +1,6 @@
 """Gets a snapshot of a running replica with every write that was acknowledged before the command began (PML 7).
 
-While the master holds its lease, no other master has acknowledged a later write. So a snapshot that reaches the commit
+While the master is current, no other master has acknowledged a later write. So a snapshot that reaches the commit
 index of that moment has them all.
 """
 
@@ -23,7 +23,7 @@ class Master(NamedTuple):
 
     name: str
     commit_index: int
-    holds_lease: bool
+    is_current: bool  # it had no successor when it said so
 
 
 class Saving(NamedTuple):
@@ -76,7 +76,7 @@ def take_snapshot(source: Source, now_s: Callable[[], float]) -> Generator[float
         return answer
 
     master = yield from wait(
-        source.master, lambda master: master.holds_lease,
+        source.master, lambda master: master.is_current,
         "no replica serves as master at the cell's addresses and holds its lease, "
         "so the snapshot might lack acknowledged writes")
     wanted = master.commit_index

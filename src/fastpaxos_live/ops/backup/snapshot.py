@@ -5,6 +5,7 @@ from contextlib import closing
 from typing import NamedTuple
 
 import redis
+from redis.exceptions import TryAgainError
 
 from ...config.cell import Address, parse_address
 from ...disk.tools.backup import Master, Saving, SnapshotFailed, Unavailable, take_snapshot
@@ -47,7 +48,19 @@ class _Replica:
 
     def master(self) -> Master | None:
         info = self._asker.ask_master(self.info)
-        return None if info is None else Master(info["replica"], info["instance_committed"], info["lease_held"])
+        return None if info is None else Master(info["replica"], info["instance_committed"], self._is_current(info))
+
+    def _is_current(self, master: Info) -> bool:
+        # A frozen master trusts its lease. But if a later read shows its epoch, it had no successor.
+        try:
+            return bool(master["lease_held"]) and self._epoch() == master["epoch"]
+        except redis.ResponseError as error:  # if the read is not allowed or not served, the lease has to do
+            return not isinstance(error, TryAgainError) and not str(error).startswith(("TRYAGAIN", "UNKNOWN"))
+        except redis.RedisError:
+            return False
+
+    def _epoch(self) -> object:
+        return self._asker.connection(self._address).execute_command("FPL.EPOCH")
 
     def status(self) -> Saving | None:
         info = self._asker.ask(self._address)

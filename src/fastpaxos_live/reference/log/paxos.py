@@ -187,6 +187,7 @@ class PaxosLog:
         self.catchup.poll()
         self.timers.tick(nudge)
         if not nudge:
+            self.serials.look()
             self.confirmation.tick()
             self.pause.tick()
 

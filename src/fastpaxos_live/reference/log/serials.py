@@ -28,10 +28,14 @@ class Serials:
         if any(own.serial) or number >= self.acceptor.promised:  # an earlier master can't tell what was forgotten
             own.serial = max(own.serial, (epoch, awaited, applied))
 
-    def durable_promise(self) -> int:
-        """Return the highest number promised, or 0 if a restart could lose it."""
+    def look(self) -> None:
+        """Note a new promise. Each tick does, so that no later write counts as a part of it."""
         if self.promised != self.acceptor.promised:
             self.promised, self.group = self.acceptor.promised, self.disk.frontier()
+
+    def durable_promise(self) -> int:
+        """Return the highest number promised, or 0 if a restart could lose it."""
+        self.look()
         return self.promised if self.group <= self.disk.durable_group else 0
 
     def last(self) -> tuple[int, int]:

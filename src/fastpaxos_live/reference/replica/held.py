@@ -45,12 +45,13 @@ class Held:
             self._note(client, before, late)
 
     def _note(self, client: Client, before: int, late: bytes) -> None:
-        has_effect = op_has(late or client.data, PUBLISHES) or not late and client.needs & NEEDS_OUTCOME
-        if has_effect or client.hearing != machine.HEARING_ALL:
+        selects = not late and client.transaction == machine.TRANSACTION_EXECUTED and not client.queue.is_withheld
+        if selects or op_has(late or client.data, PUBLISHES) or client.hearing != machine.HEARING_ALL:
             client.can_withdraw = False
-        elif before < len(client.output):  # a try that has found nothing has no reply
+        elif before < len(client.output):  # a try that has found nothing has no reply, and a withheld one none yet
             request, size = b"", 0
-            if not late and client.waiter is None and not (is_exec(client) and _tests(client.data)):
+            is_plain = not late and client.waiter is None and not client.needs & NEEDS_OUTCOME
+            if is_plain and not (is_exec(client) and _tests(client.data)):
                 request, size = request_of(client), len(client.data) if is_exec(client) else client.consumed
             client.held.append(HeldReply(before, len(client.output), request, client.database))
             client.held_bytes += HELD_BYTES + size
@@ -117,6 +118,10 @@ class Held:
         if client.waiter is not None and client.waiter.state in (DUE, PARKED):  # it relies on what a try has read
             self.replies.clients.drop_waiter(client)
             client.answer(error)
+        elif client.queue.is_withheld:  # its late notes have not run
+            client.queue.drop_late()
+            client.queue.next = client.database
+            client.write(error)
         elif reason == MASTER_CHANGED and client.waiter is None:
             self._repeat_last(client)
         for reply in reversed(client.held):

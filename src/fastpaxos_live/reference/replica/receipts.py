@@ -22,6 +22,7 @@ class Receipts:
         self._taken = [0] * (REPLICAS_MAX + 1)  # by replica: of its last receipt
         self._counted = [0] * (REPLICAS_MAX + 1)  # the same for the receipts that count
         self._owed: tuple[int, int, int, int] | None = None  # the master with its number, the epoch, the serial number
+        self._is_announced = False  # a receipt that does not count has gone ahead of that one
 
     # --- at the master
     def begin_epoch(self) -> None:
@@ -58,14 +59,15 @@ class Receipts:
     # --- at the others
     def owe(self, peer: int, number: int, epoch: int, serial: int) -> None:
         if self._owed is None or (epoch, serial) >= self._owed[2:]:
-            self._owed = peer, number, epoch, serial
+            self._owed, self._is_announced = (peer, number, epoch, serial), False
 
     def send(self) -> None:
-        """Send the receipt that is owed. A voter's waits for the promise with which it counts."""
+        """Send the receipt that is owed. A voter's is sent again once it has the promise with which it counts."""
         if self._owed is None:
             return
         log, (peer, number, epoch, serial) = self.log, self._owed
         promised = log.durable_promise()
-        if promised >= number or not log.incarnation():
+        is_final = promised >= number or not log.incarnation()
+        if is_final or not self._is_announced:  # a hand-over must not wait for this replica's disk
             log.send(peer, 1, log.frame(RECEIPT, number=epoch, instance=serial, sent=promised))
-            self._owed = None
+        self._owed, self._is_announced = None if is_final else self._owed, True

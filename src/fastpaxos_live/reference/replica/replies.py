@@ -184,6 +184,7 @@ class Replies:
         if client.hearing != machine.HEARING_ALL:
             self.omit(client)
         (machine.connection_unmute, machine.connection_skip, machine.connection_mute)[how](client)
+        client.can_withdraw = False  # a request without a reply may come between two held ones
         client.unmuted, client.ignores_replies = len(client.output), client.hearing != machine.HEARING_ALL
 
     # --- the end of a connection

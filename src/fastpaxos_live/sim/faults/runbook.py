@@ -265,8 +265,8 @@ class _Source:
         world = self._node.world
         for node in world.nodes[1:]:
             if node.serving and self._answers(node):  # perhaps one that was replaced and does not know yet
-                holds_lease = world.check.views[node.id].serving_until > world.now
-                return Master(node.identity.replica, node.replica.status()["instance_committed"], holds_lease)
+                is_current = world.check.views[node.id].serving_until > world.now
+                return Master(node.identity.replica, node.replica.status()["instance_committed"], is_current)
         return None
 
     def status(self) -> Saving | None:

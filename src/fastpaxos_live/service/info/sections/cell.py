@@ -115,6 +115,7 @@ cell_section = Section(
         metric="fastpaxos_members",
     ),
     Field("quorum", lambda v: v.status["quorum"], "The number of replicas in a majority.", metric="fastpaxos_quorum"),
+    Field("reads", lambda v: v.cell.reads, "How this replica [keeps reads current](../develop/reads.md)."),
     Field(
         "fsync",
         lambda v: v.fsync,
