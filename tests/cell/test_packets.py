@@ -5,15 +5,16 @@ import struct
 
 import pytest
 
-from fastpaxos_live.testing import Connection, request
+from fastpaxos_live.testing import LONG_LEASE, Cell, Connection, request
 
-pytestmark = pytest.mark.parametrize("shared_cell", ["cython"], indirect=True)
+compiled = pytest.mark.parametrize("shared_cell", ["cython"], indirect=True)
 
 PIPELINE = request(b"GET", b"missing") + request(b"SET", b"k", b"v")
 DATA_SEGMENTS_IN_AT = 152  # in struct tcp_info
 
 
 @pytest.mark.long
+@compiled
 def test_reads_before_a_write_share_its_packet(cell):
     with Connection(cell.ports[cell.wait_ready()]) as connection:
         for _ in range(50):
@@ -24,6 +25,7 @@ def test_reads_before_a_write_share_its_packet(cell):
 
 
 @pytest.mark.long
+@compiled
 def test_a_read_does_not_wait_for_the_packet_of_a_blocking_command(cell):
     with Connection(cell.ports[cell.wait_ready()]) as connection:
         for _ in range(20):  # the kernel sends what it has held back after 200 ms, which is later than this time-out
@@ -34,16 +36,17 @@ def test_a_read_does_not_wait_for_the_packet_of_a_blocking_command(cell):
 
 
 @pytest.mark.long
-def test_a_read_is_answered_while_the_write_behind_it_waits(cell):
-    master = cell.wait_ready()
-    followers = [i for i in cell.ids if i != master]
-    with Connection(cell.ports[master]) as connection:
-        for i in followers:
-            cell.pause(i)
-        try:
-            connection.send(PIPELINE)
-            assert connection.reply() == b"$-1"
-        finally:
+def test_a_read_is_answered_while_the_write_behind_it_waits(tmp_path):
+    with Cell(tmp_path, reads="lease", lease=LONG_LEASE) as cell:  # so the read needs no follower
+        master = cell.wait_ready()
+        followers = [i for i in cell.ids if i != master]
+        with Connection(cell.ports[master]) as connection:
             for i in followers:
-                cell.resume(i)
-        assert connection.reply() == b"+OK"
+                cell.pause(i)
+            try:
+                connection.send(PIPELINE)
+                assert connection.reply() == b"$-1"
+            finally:
+                for i in followers:
+                    cell.resume(i)
+            assert connection.reply() == b"+OK"

@@ -148,7 +148,7 @@ def test_a_slow_reader_that_never_stops_sending_gets_all_its_replies(tmp_path: P
 def test_a_write_without_an_outcome_holds_up_the_stop_until_the_limit_or_a_second_signal(
     tmp_path: Path, signals: int
 ) -> None:
-    with Cell(tmp_path, lease=LONG_LEASE) as cell:
+    with Cell(tmp_path, lease=LONG_LEASE, limits={"write_timeout_ms": 60_000}) as cell:
         master = cell.master()
         before = cell.info(master)["log_position"]
         for i in set(cell.ids) - {master}:
