@@ -83,7 +83,7 @@ assert [cell.rows(other, "election.greeted") for other in cell.others(master)] =
              "    toy_ms: Annotated[int, _within(1, 1000, 'A toy.')] = 5\n    wait_master_ms: "),
             ("config/cell.py", "        wait_master_us=cell",
              "        toy_us=cell.limits.toy_ms * 1000,\n        wait_master_us=cell"),
-            ("interfaces/", "    wait_master_us: int", "    toy_us: int\n    wait_master_us: int"),
+            ("interfaces/config.py", "    wait_master_us: int", "    toy_us: int\n    wait_master_us: int"),
             ("reference/replica/state.py", "        self.config = config",
              '        self.toy_us = config.get("toy_us", 0)\n        self.config = config'),
         ),
