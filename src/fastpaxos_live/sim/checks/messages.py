@@ -26,6 +26,7 @@ class Published:
     is_refused: bool = False  # its publisher was told that nothing was done
     received: int = FOREVER  # when a subscriber first got it
     confirmed: int = FOREVER  # when its publisher got a reply that is no error
+    overtakes: bytes = b""  # a subscriber got it, and lacked this message, which was confirmed before it was asked for
 
 
 @dataclass(slots=True)
@@ -63,6 +64,7 @@ class Messages:
     def confirm(self, message: Published, now: int) -> None:
         message.confirmed = now
         self._confirmed.append(message)
+        self._check_order(message)
 
     def subscribe(self, now: int) -> Subscription:
         return Subscription(now, len(self._confirmed))
@@ -96,7 +98,8 @@ class Messages:
         last[message.connection] = message.number
         at.got.add(text)
         if missed := self._first_missed(at, message.asked):
-            raise Violation(f"a subscriber misses {missed.text!r:.80}, and gets one that was asked for after its reply")
+            message.overtakes = missed.text
+            self._check_order(message)
 
     def check_arrived(self, at: Subscription, before: int, is_calm: Callable[[], bool]) -> None:
         """Check a subscription that goes on. `is_calm`: nothing has failed since `before`, which is long ago."""
@@ -110,6 +113,12 @@ class Messages:
                 return message
             at.checked += 1
         return None
+
+    def _check_order(self, message: Published) -> None:
+        # A master that has a successor still delivers what it can't confirm, until it closes its subscribers.
+        if message.overtakes and message.confirmed < FOREVER:
+            missed = message.overtakes
+            raise Violation(f"a subscriber misses {missed!r:.80}, and gets one that was asked for after its reply")
 
     def _check_refusal(self, message: Published) -> None:
         if message.is_refused and message.received < FOREVER:
