@@ -223,12 +223,13 @@ def test_systemd_hears_of_a_replica_whose_peers_are_down(tmp_path: Path) -> None
         def wait_for(line: str) -> None:
             while line not in (said := manager.recv(4096).decode().splitlines()):
                 heard.extend(said)
+                assert len(heard) < 1000, {*heard}  # the watchdog's pings never end
 
         with serving(cell, SERVE, env={"NOTIFY_SOCKET": f"@{name}", "WATCHDOG_USEC": "400000"}) as process:
             wait_for("READY=1")
             assert heard[0] == "STATUS=loading its data"
             assert cell.client(1).ping()
-            wait_for("STATUS=no master; 1 of 3 replicas connected")
+            wait_for("STATUS=a new cell waits for r2 and r3; 1 of 3 replicas connected")
             wait_for("WATCHDOG=1")
             wait_for("WATCHDOG=1")
             process.send_signal(signal.SIGINT)
