@@ -764,8 +764,10 @@ cdef void world_check(World *w) noexcept nogil:
                 fail(b"a stale read: another master can have chosen a value under this lease")
             if n.held_since and n.held_stale and reign_confirmed(&n.machines, n.held_since - 1, n.clock):
                 fail(b"a stale read: confirmed after another master had chosen a value")
-            world_check_backers(w, n)
             world_check_epoch(w, r)
+    for r in range(1, bounds.replicas + 1):   # last, since a wrong commit at any replica would show here, too
+        if w.nodes[r].machines.reign.state == REIGN_SERVING:
+            world_check_backers(w, &w.nodes[r])
 
 
 cdef void world_check_backers(World *w, Node *n) noexcept nogil:
