@@ -55,6 +55,7 @@ EXTENSIONS = {
     "lua": "fastpaxos_live.scripts.lua._lua",
     "dumps": "fastpaxos_live.disk.tools.dumps._dumps",
     "pushes": "fastpaxos_live.host.pushes._compiled",
+    "embed": "fastpaxos_live.embed._values",
 }
 
 # Modules for work on the project itself: single steps of the reference, planted bugs, the code generator. Builds in
@@ -412,7 +413,7 @@ def wanted() -> list[str]:
     """Return the keys of the extensions to build."""
     names = os.environ.get("FPL_EXTENSIONS", "").replace(",", " ").split()
     names = ["core" if name == "probe" else name for name in names]  # which contains it
-    names += ["pushes", "dumps"] * ("core" in names)  # a replica with that core needs them
+    names += ["pushes", "dumps", "embed"] * ("core" in names)  # they go with that core
     if unknown := set(names) - {*EXTENSIONS, "none"}:
         sys.exit(f"FPL_EXTENSIONS: there is no extension {min(unknown)}; there are: {', '.join(EXTENSIONS)}")
     return [name for name in EXTENSIONS if not names or name in names]

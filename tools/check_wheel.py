@@ -19,6 +19,7 @@ EXTENSIONS = (
     "_core",
     "check._explore",
     "disk.tools.dumps._dumps",
+    "embed._values",
     "host.pushes._compiled",
     "scripts.lua._lua",
     "server.edge._edge",

@@ -53,6 +53,7 @@ class Beside(StrEnum):
     valkey = "valkey"
     floor = "floor"
     etcd = "etcd"
+    embedded = "embedded log"
     pysyncobj = "pysyncobj"
     zookeeper = "zookeeper"
 

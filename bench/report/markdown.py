@@ -36,7 +36,7 @@ _PICTURES = {  # below these tables
     "sweep": ["![Throughput and p99 by the size of batches, by load and by offered rate](sweep.png)"],
 }
 # The figures of these are also in a picture.
-_PICTURED = ("outage", "headline", "throughput", "sweep", "advice", "table1", "sentinels")
+_PICTURED = ("outage", "throughput", "sweep", "advice", "table1", "sentinels")
 _RATES = ("others", "throughput")  # the tables of `peers` that the manual also has for an emulated cloud
 _BUSY = re.compile(r"^\*While this was measured, (.*)\.\*$", re.M)  # as `_marked` writes it
 _MAIN_PARTS = ("XXH3", "log append", "batch seal", "acceptor")  # of `hotpath`, for the manual

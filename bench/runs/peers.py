@@ -20,7 +20,7 @@ from ..load.redis_benchmark import SetupError, Shape
 from ..report import kinds, machine, results
 from ..report.intervals import deviation_text
 from ..report.tables import Parts, Printer, Table, print_notes, rounds_text
-from ..systems import contestants, distance, etcd, floor, hardware, programs, pysyncobj_peer, sentinels, zookeeper
+from ..systems import contestants, distance, etcd, floor, hardware, libraries, programs, sentinels, zookeeper
 from ..systems.contestants import LEASED, Contestant, Peer, Workload
 from ..systems.programs import Program
 from .workloads import ALL, COMMON, FASTER, JOBS, TARGETS
@@ -212,8 +212,9 @@ def systems(client: str, replicas: int = contestants.REPLICAS, setup: Setup = PL
         floor.NAME: System(lambda: no_floor or floor.missing(), floor.processes),
         "etcd": of(newest_etcd, etcd.missing(newest_etcd), etcd.members, delay_ms=delay_ms),
         "redis": of(redis, no_redis, redis_and_wait, delay_ms=delay_ms),
+        libraries.EMBEDDED: System(near("the embedded log", lambda: ""), libraries.embedded),
         "pysyncobj": System(
-            near("PySyncObj", pysyncobj_peer.missing), pysyncobj_peer.nodes, pysyncobj_peer.installed()
+            near("PySyncObj", libraries.pysyncobj_missing), libraries.pysyncobj, libraries.pysyncobj_version()
         ),
         "zookeeper": System(near("ZooKeeper", zookeeper.missing), zookeeper.servers),
     }

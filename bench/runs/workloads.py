@@ -70,6 +70,7 @@ ALL = [*TARGETS, *COMMANDS, *SCRIPTS, JOBS]
 GROUPS = {
     "main": [workload for workload, targets in TARGETS.items() if FASTER in targets],
     "ycsb": list(YCSB.values()),
+    "log": [Workload("SET", shape, 16) for shape in (Shape(1, 1), Shape(50, 1), Shape(50, 20))],
     "commands": COMMANDS,
     "scripts": SCRIPTS,
     "bullmq": [JOBS],

@@ -5,6 +5,7 @@ No function here raises. Pointers stay valid until the next call for the same ob
 from libc.stdint cimport int64_t, uint8_t, uint32_t, uint64_t
 
 cdef struct ReplicaState
+cdef struct Member
 cdef struct Log
 
 cdef enum Activity:     # what a profile charges time to
@@ -42,6 +43,15 @@ cdef Log *replica_log(ReplicaState *replica) noexcept nogil
 cdef void replica_clock(ReplicaState *replica, uint64_t boot_us, uint64_t wall_ms) noexcept nogil
 cdef void replica_turn(ReplicaState *replica, uint64_t boot_us, uint64_t wall_ms) noexcept nogil
 cdef uint64_t replica_wakeup(ReplicaState *replica) noexcept nogil
+
+# A member of an embedded log, in place of a replica. It has no clients.
+cdef Member *member_of(object member) except NULL
+cdef Log *member_log(Member *m) noexcept nogil
+cdef void member_clock(Member *m, uint64_t boot_us, uint64_t wall_ms) noexcept nogil
+cdef void member_turn(Member *m, uint64_t boot_us, uint64_t wall_ms) noexcept nogil
+cdef uint64_t member_wakeup(Member *m) noexcept nogil
+cdef bint member_has_news(Member *m) noexcept nogil      # drain_values or drain_heard returns something
+cdef uint64_t member_standing(Member *m) noexcept nogil  # it changes with the master, and with the connected peers
 
 # Clients. `space` returns where to receive to (at least 16 KiB), and `copy` puts bytes there that arrived elsewhere,
 # for which it needs less memory. `fed` reports how many bytes arrived.
@@ -90,8 +100,6 @@ cdef const char *log_lapped_script(const Log *log) noexcept nogil
 cdef str name_of_command(uint32_t number)  # of a lap's subject
 
 # Peers, each with two channels. `space` and `fed` work as for clients; `fed` returns False for a bad frame.
-cdef void replica_peer_open(ReplicaState *replica, uint32_t peer, uint32_t channel) noexcept nogil
-cdef void replica_peer_close(ReplicaState *replica, uint32_t peer, uint32_t channel) noexcept nogil
 cdef char *log_space(Log *log, uint32_t peer, uint32_t channel, size_t least, size_t *capacity) noexcept nogil
 cdef bint log_fed(Log *log, uint32_t peer, uint32_t channel, size_t size) noexcept nogil
 # The output may be in several pieces: `output` returns the next one, and `output_bytes` the size of all.
@@ -101,10 +109,10 @@ cdef void log_sent(Log *log, uint32_t peer, uint32_t channel, size_t size) noexc
 
 # See the methods of `interfaces.ReplicaDriver` with these names.
 cdef uint64_t log_members_instance(Log *log) noexcept nogil
-cdef bint replica_wants_record(ReplicaState *replica) noexcept nogil
-cdef uint32_t replica_log_divergence(ReplicaState *replica, uint64_t *instance) noexcept nogil
+cdef bint log_wants_record(Log *log) noexcept nogil
+cdef uint32_t log_divergence(Log *log, uint64_t *instance) noexcept nogil
 cdef bint replica_has_fault(ReplicaState *replica) noexcept nogil  # `fault` returns one: nothing may leave any more
-cdef bint replica_has_parts(ReplicaState *replica) noexcept nogil  # drain_parts returns something
+cdef bint log_has_parts(Log *log) noexcept nogil  # drain_parts returns something
 
 # Disk. The bytes of a group do not move until log_durable reaches position + size.
 cdef size_t log_drain(Log *log, uint64_t *position, const char **data, bint *sync) noexcept nogil

@@ -744,6 +744,10 @@ cdef ReplicaState *state_of(object replica) except NULL:
     return &(<Replica?>replica).state
 
 
+cdef Member *member_of(object member) except NULL:
+    return &(<LogMember?>member).member
+
+
 cdef str resp_command_name(uint16_t command):
     cdef RespName *name
     if not command:

@@ -83,7 +83,7 @@ def test_peers(tmp_path: Path) -> None:
         shape = Shape(row["clients"], row["depth"])
         assert (row["command"], shape, row["value_bytes"]) == (workload.command, workload.shape, workload.value_bytes)
         rates = {name: figures["rps"] for name, figures in row["results"].items()}
-        assert row["command"] != "SET" or workload not in workloads.COMMON or rates.keys() == measured
+        assert row["command"] != "SET" or workload not in workloads.COMMON or {*rates, peers.LEASED} == measured
         assert rates.keys() >= {"compiled", "compiled alone", "redis alone"} and min(rates.values()) > 0
         assert row["results"]["compiled"]["cpu_us"] >= 0
         rates[workloads.FASTER] = max(rates.get(name, 0) for name in peers.ALONE)

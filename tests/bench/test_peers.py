@@ -160,6 +160,6 @@ def test_the_table_and_the_picture_of_the_readme(tmp_path: Path) -> None:
     facts = results.Facts(machine, "", "2026-01-01T10:00:00+00:00")
     results.save(results.result("peers", facts, settings, [sets_row()]), tmp_path)
     made = markdown.make([tmp_path], tmp_path)
-    assert "| Valkey 9.1 | cell of 1 | cell of 1 / the faster (range) |" in made["throughput"] == made["headline"]
+    assert "| Valkey 9.1 | cell of 1 | cell of 1 / the faster (range) |" in made["throughput"]
     assert "| 1.50 (" in made["throughput"] and "| 1.30 (" in made["throughput"]
     assert (tmp_path / "throughput.png").read_bytes().startswith(b"\x89PNG")

@@ -219,7 +219,7 @@ def test_beside_names_an_offered_rate(tmp_path, capsys):
     assert not app(["beside", *words], standalone_mode=False)
     said = capsys.readouterr().out
     assert "200/s" in said and "times the rate" not in said and "processor time" in said
-    cell, redis = json.loads(next(tmp_path.glob("beside*.json")).read_text())["rows"][0]["results"].values()
+    cell, *_, redis = json.loads(next(tmp_path.glob("beside*.json")).read_text())["rows"][0]["results"].values()
     assert min(cell["cpu_us"], cell["follower_cpu_us"], redis["cpu_us"]) > redis["follower_cpu_us"] == 0
 
 

@@ -146,7 +146,7 @@ def test_the_master_of_an_embedded_log_hands_over_when_it_stops(tmp_path: Path, 
         for name in members]
 
     def states() -> list[Any]:
-        return [log._submissions and log._submissions._member for log in logs]
+        return [getattr(log._session, "member", None) for log in logs]
 
     with ThreadPoolExecutor(3) as pool:
         running = [pool.submit(log.run) for log in logs]

@@ -179,7 +179,12 @@ class Site:
 def test_twenty_changes_under_load_and_partitions(network: Network, reads: str) -> None:
     site = Site(network)
     name, first = next(site.names), site.machines[0]
-    site.start(name, first, "--new", FASTPAXOS_REPLICAS=f"{name}={first.address}", FASTPAXOS_READS=reads, **FOUNDER)
+    settings = {"FASTPAXOS_REPLICAS": f"{name}={first.address}", "FASTPAXOS_READS": reads, **FOUNDER}
+    site.start(name, first, "--new", **settings)
+    site.master()
+    site.replicas[name][1].terminate()  # a cell of one does not grow while it runs with --new
+    site.replicas[name][1].wait(WAIT_S)
+    site.start(name, first, **settings)
     site.master()
     load, local = Load(site.machines), 0
     with site.desk.thread() as thread:

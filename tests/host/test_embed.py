@@ -16,7 +16,7 @@ from fastpaxos_live.disk.datadir import DataDirError, format_of
 from fastpaxos_live.disk.files import LostState
 from fastpaxos_live.disk.startup import REFUSALS
 from fastpaxos_live.embed import Busy, Ended, Log
-from fastpaxos_live.embed.submissions import VALUE_COST, WAITING_BYTES_MAX
+from fastpaxos_live.embed._values import VALUE_COST, WAITING_BYTES_MAX
 from fastpaxos_live.host.host import Host
 from fastpaxos_live.spec.levels import LEVEL_MAX, LEVEL_MIN
 from fastpaxos_live.spec.limits import VALUE_BYTES_MAX
@@ -121,6 +121,10 @@ def test_what_is_no_bytes_harms_nobody(tmp_path: Path) -> None:
     ({"members": {"a": "0.0.0.0:1"}}, "can't connect to 0.0.0.0"),
     ({"core": "rust"}, "there is no core 'rust'"),
     ({"data": "a\0b"}, "no name of a directory"),
+    ({"new": "always"}, 'new is True, False or "auto"'),
+    ({"new": "auto", "bootstrap": "majority"}, 'needs bootstrap="all"'),
+    ({"election_timeout_ms": 0.6}, "election_timeout_ms is a whole number from 20"),
+    ({"election_timeout_ms": 60}, "heartbeat_ms is a whole number from 1 to 20"),
 ])  # fmt: skip
 def test_settings_that_can_not_be_are_told(tmp_path: Path, settings: dict[str, Any], said: str) -> None:
     usual = {"members": {"a": f"{HOST}:1"}, "name": "a", "data": tmp_path, "on_value": print, "cell": 1}

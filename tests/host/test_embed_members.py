@@ -5,7 +5,6 @@ from concurrent.futures import Future, ThreadPoolExecutor
 from pathlib import Path
 
 import pytest
-from structlog.testing import capture_logs
 
 from fastpaxos_live.embed import Log, Refused, Removed
 from fastpaxos_live.testing import HOST, WAIT_S, free_ports, wait_until
@@ -71,12 +70,11 @@ def test_a_sole_member_with_new_does_not_grow(start) -> None:
     assert all(seat.is_voter for seat in members.values())
 
 
-def test_a_new_log_waits_for_all_its_members(start) -> None:
+def test_a_new_log_waits_for_all_its_members(start, caplog) -> None:
     members = {name: f"{HOST}:{port}" for name, port in zip("abc", free_ports(3), strict=True)}
-    with capture_logs() as lines:
-        submitted = start(members, "a", new=True).log.submit(b"first")
-        start(members, "b", new=True)
-        wait_until(lambda: submitted.done() or "has no data, and waits for c" in str(lines), "the two to meet")
+    submitted = start(members, "a", new=True).log.submit(b"first")
+    start(members, "b", new=True)
+    wait_until(lambda: submitted.done() or "has no data, and waits for c" in caplog.text, "the two to meet")
     assert not submitted.done()
     start(members, "c", new=True)
     submitted.result(WAIT_S)

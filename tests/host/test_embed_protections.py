@@ -158,7 +158,16 @@ def test_with_sync_mark_no_value_comes_out_before_its_mark_is_synced(tmp_path, m
         synced[0] += 1
 
     monkeypatch.setattr(LogMark, "sync", counting)
-    log = Log(addresses("a"), "a", tmp_path, lambda *_: seen.append(synced[0]), cell=5, new=True, sync_mark=True)
+    log = Log(
+        addresses("a"),
+        "a",
+        tmp_path,
+        lambda *_: seen.append(synced[0]),
+        cell=5,
+        new=True,
+        sync_mark=True,
+        core="python",
+    )
     (thread := Thread(target=log.run)).start()
     try:
         for _ in range(5):

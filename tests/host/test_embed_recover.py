@@ -10,7 +10,6 @@ from fastpaxos_live import embed
 from fastpaxos_live.cli.application import run
 from fastpaxos_live.disk.datadir import DataDirError
 from fastpaxos_live.disk.segments import file_name
-from fastpaxos_live.disk.snapshots import snapshot_name
 from fastpaxos_live.testing import HOST, WAIT_S, free_ports, wait_until
 
 FILLER = ["x" * 2000] * 50  # more than a file of the log
@@ -162,8 +161,9 @@ def test_changed_members_stay(tmp_path, member, addresses):
 def test_damaged_files_and_the_rank_after_compaction(tmp_path, member, loss):
     a = member("a", "a", new=True).start()
     a.snapshot()
-    newest = tmp_path / "a" / snapshot_name(a.snapshot())
+    a.snapshot()
     stop(a)
+    newest = max((tmp_path / "a").glob("snapshot.*"))
     if loss == "snapshot":
         damage(newest, b'"snapshot"')
     for pattern in {"meta.json": ["meta.json", "reserve"], "log": ["log.*"]}.get(loss, []):
@@ -177,6 +177,29 @@ def test_damaged_files_and_the_rank_after_compaction(tmp_path, member, loss):
         again.snapshot()
     stop(again)
     assert member("a", "a").log.recover()["rank"][0] == recoveries > 0
+
+
+def test_the_epoch_rises_across_a_recovery_from_an_older_log(tmp_path, member):
+    def epoch_of_a_run(**options):
+        a = member("a", "a", **options).start()
+        a.submit("value")
+        epoch = a.log.status().epoch
+        stop(a)
+        return epoch
+
+    epoch_of_a_run(new=True)
+    shutil.copytree(tmp_path / "a", tmp_path / "copy")
+    lost = max(epoch_of_a_run() for _ in range(3))
+    shutil.rmtree(tmp_path / "a")
+    (tmp_path / "copy").rename(tmp_path / "a")
+    member("a", "a").log.recover(yes=True)
+    a = member("a", "a").start()
+    assert isinstance(a.log.execute(b"of the lost history", epoch=lost).exception(WAIT_S), embed.Fenced)
+    epoch = a.log.status().epoch
+    a.log.execute(b"snapshot", epoch=epoch).result(WAIT_S)
+    a._taken.result(WAIT_S)
+    stop(a)
+    assert lost < epoch < epoch_of_a_run() < epoch + 10
 
 
 def test_a_wrong_directory_is_refused(tmp_path, member):

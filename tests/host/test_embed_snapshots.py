@@ -24,7 +24,6 @@ from fastpaxos_live.embed import Log, Snapshot
 from fastpaxos_live.embed import log as log_module
 from fastpaxos_live.host.exits import Fatal
 from fastpaxos_live.server.files import OsFile
-from fastpaxos_live.spec.limits import VALUE_BYTES_MAX
 from fastpaxos_live.testing import HOST, free_ports, wait_until
 
 WAIT_S = 60
@@ -67,8 +66,8 @@ class Program:
         self.state = json.load(data)
 
     def submit(self, *values: str) -> int:
-        """Return the instance of the last value."""
-        return [result.result(WAIT_S) for result in [self.log.submit(value.encode()) for value in values]][-1]
+        """Give each value an entry of its own; return the instance of the last one, which names its snapshot."""
+        return [self.log.submit(value.encode()).result(WAIT_S) for value in values][-1]
 
     def snapshot(self) -> int:
         """Take a snapshot now, and return its instance."""
@@ -175,6 +174,22 @@ def test_a_member_that_was_away_gets_a_snapshot(tmp_path: Path, core: str) -> No
         assert held(c.folder) == []
 
 
+def test_a_start_gets_a_snapshot_from_within_an_entry_and_the_values_after_it(tmp_path, core):
+    members, values = addresses("a"), ["one", "two", MARK, "three", "four"]
+    program = Program(members, "a", tmp_path, core, new=True)
+    results = [program.log.submit(value.encode()) for value in values]
+    with program.running():
+        numbers = [result.result(WAIT_S) for result in results]
+        snapshot, data = program.begun.pop()
+        snapshot.taken(data).result(WAIT_S)
+        last = program.submit("five")
+    assert [path.name for path in program.folder.glob("snapshot.*")] == [snapshot_name(numbers[0])]
+    assert Program(members, "a", tmp_path, core).log.recover()["instances"] == last
+    with Program(members, "a", tmp_path, core).running() as program:
+        assert program.log.barrier().result(WAIT_S) > program.last == last
+        assert (program.loaded, program.got) == ([numbers[2]], ["three", "four", "five"])
+
+
 def test_a_snapshot_that_fails_changes_nothing(tmp_path: Path, core: str) -> None:
     members = addresses("a")
     with Program(members, "a", tmp_path, core, new=True).running() as program:
@@ -207,10 +222,8 @@ def test_a_snapshot_while_a_damaged_log_is_learned_again(tmp_path: Path, core: s
     damaged.write_bytes(data[:at] + b"?" + data[at + 1 :])
     a = Program(members, "a", tmp_path, core)
     found: list[Snapshot] = []
-    too_long = a.log.submit(bytes(VALUE_BYTES_MAX + 1))  # before it runs, so that the callback is in its thread
-    too_long.add_done_callback(lambda _: found.append(a.log.snapshot()))
     with a.running():
-        wait_until(lambda: found, "a future to end")
+        wait_until(lambda: a.log._wake(lambda: found.append(a.log.snapshot())) or found, "a call in its thread")
         assert a.got and len(a.got) < 20
         assert found[0].instance == a.last < last
 
@@ -230,7 +243,7 @@ def test_few_snapshots_wait_for_the_disk(tmp_path: Path, core: str) -> None:
         taken.append(program.log.snapshot().taken(json.dumps(program.state).encode()))
         waiting.append(len(program.log._reports._reports))
 
-    program.log._on_value = apply
+    program.log._session.delivery._on_value = apply
     with program.running():
         wait_until(lambda: len(taken) == 50, "the replay")
         assert [each.result(WAIT_S) for each in taken] == [None] * 50
@@ -276,7 +289,7 @@ def test_a_member_whose_disk_fails_leaves_nothing_behind(tmp_path: Path, monkeyp
         snapshot, data = program.begun.pop()
         snapshot.taken(data)
 
-    program, ended = Program(addresses("a"), "a", tmp_path, "cython", new=True), Event()
+    program, ended = Program(addresses("a"), "a", tmp_path, "python", new=True), Event()
     monkeypatch.setattr(SnapshotWriter, "add_data", break_disk)
     program.log.submit(MARK.encode()).add_done_callback(report)
     with pytest.raises(Fatal, match="the log can't be written"):

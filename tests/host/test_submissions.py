@@ -3,71 +3,15 @@
 from random import Random
 
 import pytest
-from tests.kit.hand import CELL_ID, Cell, config
+from tests.kit.hand import CELL_ID, config
+from tests.kit.logs import Logs
 
 from fastpaxos_live.codec.frames import frame_encode, value_encode, value_header
-from fastpaxos_live.cores import load_core
-from fastpaxos_live.disk.progress import TICKETS_MAX, Moment, Progress
-from fastpaxos_live.embed.driven import Driven
-from fastpaxos_live.embed.submissions import Busy, Submissions
+from fastpaxos_live.disk.progress import TICKETS_MAX, Progress
+from fastpaxos_live.embed import Busy
+from fastpaxos_live.embed._values import ENTRY_BYTES_MAX
 from fastpaxos_live.spec.formats import ACCEPT, ACK, NACK, NOOP, OPERATIONS
 from fastpaxos_live.spec.limits import FRAME_BYTES_MAX, VALUE_BYTES_MAX
-
-Seen = list[tuple[int, bytes]]
-
-
-class ByHand(Driven):
-    """A driven member with the methods that a hand-driven cell needs of a replica."""
-
-    def open_client(self, conn: int) -> None:
-        pass
-
-    def status(self) -> dict:
-        return {"serving": self.member.master() == self.me, "instance_committed": self.member.chosen()}
-
-
-class Logs(Cell):
-    """Members that have nothing but a log."""
-
-    def __init__(self, core: str, replicas: int = 3, **more: int) -> None:
-        super().__init__(core, replicas, **more)
-        self.sessions = dict.fromkeys(self.ids, 0)
-        self.seen: dict[int, Seen] = {}  # by each member, in its present session
-        self.out: dict[bytes, int] = {}  # results of submissions: value -> instance
-        self.snapshots: dict[int, tuple[Moment, Submissions]] = {}  # with which members go on at their next start
-        self.make = self.make_member
-
-    def make_member(self, settings: dict) -> ByHand:
-        me = settings["replica"]
-        member = load_core(self.core).LogMember(settings)
-        if me in self.snapshots:
-            moment, submissions = self.snapshots.pop(me)
-            submissions.restart(member)
-            driven = ByHand(member, submissions, own=me)
-            driven.begin_log(0, moment.handle.instance, moment.handle.history, moment.handle.members)
-            fits = driven.begin_after(moment, lambda: self.seen[me].clear())
-            assert fits()
-        else:
-            self.sessions[me] += 1
-            seen = self.seen[me] = []
-            submissions = Submissions(member, CELL_ID, me, self.session(me), lambda *value: seen.append(value))
-            driven = ByHand(member, submissions, own=me)
-        driven.me = me
-        return driven
-
-    def session(self, me: int) -> int:
-        """Return a number that no other session has."""
-        return me << 48 | self.sessions[me] << 30 | 5
-
-    def settle(self) -> None:
-        self.until(lambda: len({n for one in self.replicas.values() for n in (one.chosen(), one.highest())}) == 1)
-
-    def submit(self, me: int, value: bytes) -> None:
-        def done(instance: int) -> None:
-            assert value not in self.out
-            self.out[value] = instance
-
-        self.replicas[me].submissions.submit(value, done)
 
 
 @pytest.fixture(params=["cython", "python"])
@@ -123,7 +67,7 @@ def test_each_value_is_there_once_whatever_happens(core: str, seed: int) -> None
         me = random.choice(list(cell.replicas))
         value = b"%d" % number
         cell.submit(me, value)
-        sessions.setdefault((me, cell.sessions[me]), []).append(value)
+        sessions.setdefault((me, cell.runs[me]), []).append(value)
         cell.run(random.choice((1, 3, 20)) * 1000)
         what = random.random()
         if what < 0.02 and len(cell.replicas) == 3:
@@ -134,20 +78,12 @@ def test_each_value_is_there_once_whatever_happens(core: str, seed: int) -> None
         elif what < 0.05:
             cell.isolate(random.choice(list(cell.ids)))
         elif what < 0.08:
-            cell.cut.clear()
-            for a, b in ((1, 2), (1, 3), (2, 3)):  # frames were lost, so the connection broke
-                if a in cell.replicas and b in cell.replicas:
-                    for channel in (0, 1):
-                        cell.replicas[a].open_peer(b, channel)
-                        cell.replicas[b].open_peer(a, channel)
+            cell.reconnect()
     cell.cut.clear()
     for gone in cell.ids - cell.replicas.keys():
         cell.boot(gone)
-    for a in cell.ids:
-        for b in cell.others(a):
-            for channel in (0, 1):
-                cell.replicas[a].open_peer(b, channel)
-    living = {value for (me, session), values in sessions.items() if session == cell.sessions[me] for value in values}
+    cell.reconnect()
+    living = {value for (me, session), values in sessions.items() if session == cell.runs[me] for value in values}
     cell.until(lambda: living <= cell.out.keys() and cell.seen[1] == cell.seen[2] == cell.seen[3], 30_000_000)
     seen = [value for _, value in cell.seen[1]]
     assert len(seen) == len(set(seen))
@@ -191,7 +127,7 @@ def test_no_value_overtakes_one_that_a_former_master_has_displaced(core):
 
 def test_a_no_op_of_the_serving_master_does_not_end_its_epoch(core):
     cell = led_by_the_first(core)
-    progress = cell.replicas[1].submissions.progress
+    progress = cell.programs[1].session.delivery.progress
     epoch = progress.epoch
     cell.feed(1, 3, 0, frame_encode(CELL_ID, NACK, 3, 1, number=progress.opened, instance=progress.instance + 1))
     cell.run(20_000)
@@ -203,11 +139,9 @@ def test_who_submits_too_much_is_told(core: str) -> None:
     cell = Logs(core, replicas=3)
     cell.boot(1)
     large = bytes(VALUE_BYTES_MAX)
-    with pytest.raises(ValueError, match="at most"):
-        cell.submit(1, large + b"x")
-    with pytest.raises(Busy):
-        for _ in range(100):
-            cell.submit(1, large)
+    assert "at most" in str(cell.submit(1, large + b"x").exception(0))
+    results = [cell.submit(1, large) for _ in range(8)]
+    assert [result.done() for result in results] == [False] * 7 + [True] and isinstance(results[-1].exception(), Busy)
 
 
 def test_only_what_can_be_read_back_is_proposed(core: str) -> None:
@@ -224,7 +158,7 @@ def test_only_what_can_be_read_back_is_proposed(core: str) -> None:
     assert member.propose(sealed)
 
 
-@pytest.mark.parametrize("said", [b"", b"x" * 15, b"x" * (17 + VALUE_BYTES_MAX)], ids=len)
+@pytest.mark.parametrize("said", [b"", b"x" * 15, b"x" * 24, bytes(25 + ENTRY_BYTES_MAX)], ids=len)
 def test_what_no_member_sends_changes_nothing(core: str, said: bytes) -> None:
     cell = Logs(core).start()
     master = cell.master()
@@ -263,17 +197,14 @@ def test_a_snapshot_says_which_submissions_are_in_it(core: str) -> None:
     cell.until(lambda: len(cell.seen[other]) == 2)
     cell.submit(me, b"later")
     assert cell.out.keys() == {b"known"}
-    moment = cell.replicas[other].submissions.progress.now()
-    cell.snapshots[me] = moment, cell.replicas[me].submissions
-    cell.stop(me)
-    cell.groups[me] = []
+    moment, _ = snapshot = cell.programs[other].snapshot()
     cell.cut.clear()
-    cell.boot(me)
-    assert cell.out[b"in the snapshot"] == moment.handle.instance
+    cell.install(me, snapshot)
+    assert cell.out[b"in the snapshot"] == moment.number == cell.seen[other][-1][0]
     cell.until(lambda: b"later" in cell.out and len(cell.seen[other]) == 3)
     assert [value for _, value in cell.seen[other]] == [b"known", b"in the snapshot", b"later"]
-    assert cell.seen[me] == cell.seen[other][2:]
-    assert cell.replicas[me].submissions.progress.now() == cell.replicas[other].submissions.progress.now()
+    assert cell.seen[me] == cell.seen[other]
+    assert cell.programs[me].snapshot()[0] == cell.programs[other].snapshot()[0]
 
 
 def test_only_a_log_that_leads_to_a_snapshot_goes_on_after_it(core: str) -> None:
@@ -281,7 +212,7 @@ def test_only_a_log_that_leads_to_a_snapshot_goes_on_after_it(core: str) -> None
     for number in range(3):
         cell.submit(1, b"%d" % number)
     cell.until(lambda: len(cell.out) == 3)
-    moment = cell.replicas[1].submissions.progress.now()
+    moment = cell.programs[1].snapshot()[0]
     other = moment._replace(handle=moment.handle._replace(history=1))
     for snapshot, leads in ((moment, True), (other, False)):
         driven = cell.make_member(config(1, 1))

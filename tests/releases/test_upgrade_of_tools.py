@@ -180,48 +180,67 @@ def test_up_goes_on_or_finish_names_its_replica(tmp_path, former, is_in_place):
 
 
 MEMBER = """if True:
-    import json, sys, threading
+    import json, os, sys, zlib
     from fastpaxos_live.embed import Log
     members, name, data, how = json.loads(sys.argv[1])
-    log = Log(members, name, data, lambda instance, value: print(value.decode(), flush=True), cell=5, **how)
-    def submit():
-        for line in sys.stdin:
-            log.submit(line.strip().encode())
-    threading.Thread(target=submit, daemon=True).start()
+    state = {"sum": 0, "count": 0, "last": {}}
+    def apply(instance, value):
+        run, number = value.decode().split()
+        assert int(number) == state["last"].get(run, 0) + 1
+        state["last"][run] = int(number)
+        state["sum"], state["count"] = zlib.crc32(b"%d %b" % (instance, value), state["sum"]), state["count"] + 1
+        if state["count"] % 1000 == 0:
+            print("state", state["count"], instance, state["sum"], flush=True)
+            log.snapshot().taken(json.dumps(state).encode())
+    log = Log(members, name, data, apply, on_snapshot=lambda _, file: state.update(json.load(file)), cell=5, **how)
+    numbers = iter(range(1, 1 << 60))
+    def submit(before=None):
+        if before is None or before.exception() is None:
+            log.submit(b"%d %d" % (os.getpid(), next(numbers))).add_done_callback(submit)
+    for _ in range(30):
+        submit()
     log.run()"""
 
 
-def test_an_embedded_log_goes_on_and_an_old_member_names_the_cure(tmp_path, former):
+def test_an_embedded_log_goes_on_under_load_and_an_old_member_names_the_cure(tmp_path, former):
+    """All members submit all the time, and print a checksum of the values and their instances."""
     members = {name: f"{HOST}:{port}" for name, port in zip("abc", free_ports(3), strict=True)}
     running = {}
 
     def start(name, env, **how):
         if name in running:
+            assert running[name].poll() is None, (tmp_path / f"{name}.log").read_text()
             running[name].kill(), running[name].wait()
         line = [sys.executable, "-c", MEMBER, json.dumps([members, name, str(tmp_path / name), how])]
         with (tmp_path / f"{name}.log").open("ab") as log:
-            running[name] = subprocess.Popen(line, stdin=subprocess.PIPE, stdout=log, stderr=log, env=os.environ | env)
-        stack.callback(running[name].communicate), stack.callback(running[name].kill)
+            running[name] = subprocess.Popen(line, stdout=log, stderr=log, env=os.environ | env)
+        stack.callback(running[name].wait), stack.callback(running[name].kill)
 
-    def agree(value):
-        def is_everywhere():
-            for process in running.values():
-                process.stdin.write(f"{value}\n".encode()), process.stdin.flush()
-            return all(f"{value}\n" in (tmp_path / f"{name}.log").read_text() for name in members)
+    def states(name):
+        return re.findall(r"^state (\d+) (\d+ \d+)\n", (tmp_path / f"{name}.log").read_text(), re.M)
 
-        wait_until(is_everywhere, value)
+    def go_on():
+        beyond = max(int(count) for name in members for count, _ in [(0, 0), *states(name)]) + 1000
+        wait_until(lambda: all(any(int(count) > beyond for count, _ in states(name)) for name in members), "values")
 
     def formats():
         return {json.loads((tmp_path / name / "meta.json").read_text())["format"] for name in members}
 
     with ExitStack() as stack:
         [start(name, former, new=True) for name in members]
-        agree("value of the old members")
+        go_on()
         before = wait_until(lambda: len(formats()) == 1 and formats(), "one level")
+        for name, env in ("a", {}), ("b", {}), ("a", former), ("a", {}), ("c", {}):
+            start(name, env)
+            go_on()
+        assert formats() == before
         for name in members:
-            assert formats() == before
             start(name, {}, finish_upgrade=True)
-            agree(f"value after {name}")
+            go_on()
         wait_until(lambda: min(formats()) > max(before), "the new level")
+        start("b", {})
+        go_on()
         start("a", former)
         assert running["a"].wait(WAIT_S) == 1 and "run a release that supports it" in (tmp_path / "a.log").read_text()
+    shown = {state for name in members for state in states(name)}
+    assert len(dict(shown)) == len(shown)

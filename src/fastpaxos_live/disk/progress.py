@@ -4,24 +4,67 @@ from struct import Struct
 from typing import NamedTuple
 
 from ..codec.frames import Value, extend_log_hash, value_level
-from ..spec.formats import EPOCH, MEMBERS, NOOP, VALUE_BYTES
+from ..spec.formats import EPOCH, MEMBERS, NOOP, OPERATIONS, VALUE_BYTES
 from ..spec.levels import LEVEL_PRIMARY_ORDER
 from .files import Directory
 from .snapshots import Handle, data_in, read_handle
 
 TICKETS_MAX = 1000  # sessions whose last tickets are kept
+SESSION_BITS = 56
+TICKET_BITS = 40
+BUNDLE = 1 << TICKET_BITS - 1  # in a ticket: the entry has a count, and so many values (embed/_values.pyx)
 
 _TICKET = Struct("<QQ")  # session and ticket
-# A snapshot has these two fields as the tickets of impossible sessions, which earlier releases accept.
+# A snapshot has these fields as the tickets of impossible sessions.
 _WRITTEN_MS = (1 << 64) - 1
 _RECOVERY_EPOCH = (1 << 64) - 2
+_EXTRA = (1 << 64) - 3  # it is the last one, and `Moment.rest` follows
 
 
 class Moment(NamedTuple):
-    """The moment after a value."""
+    """The moment after a value.
+
+    Within a bundle it belongs to that entry, and carries the values that follow. So a snapshot needs no later entry.
+    """
 
     handle: Handle
     tickets: bytes  # the last one of each session
+    extra: int = 0  # as in `Progress`
+    rest: bytes = b""  # a bundle of the entry's values that the program had not got yet
+
+    @property
+    def number(self) -> int:
+        """The number of that value."""
+        return self.handle.instance + self.extra - _count(self.rest)
+
+    def encode(self) -> bytes:
+        """Return the first chunk of the snapshot."""
+        return self.tickets + _TICKET.pack(_EXTRA, self.extra) + self.rest if self.extra else self.tickets
+
+
+class Origin(NamedTuple):
+    """The submission that an entry is."""
+
+    session: int
+    ticket: int
+    is_bundle: bool
+
+
+def origin_fields(session: int, ticket: int) -> tuple[int, int]:
+    """Return the time and the count for an entry's header, neither of which has another meaning in such a log."""
+    return (session >> 32) << TICKET_BITS | ticket, session & 0xFFFFFFFF
+
+
+def _count(data: bytes, start: int = 0) -> int:
+    return int.from_bytes(data[start : start + 4], "little")
+
+
+def _decode(handle: Handle, chunk: bytes) -> Moment:
+    for at in range(0, len(chunk) - _TICKET.size + 1, _TICKET.size):
+        session, extra = _TICKET.unpack_from(chunk, at)
+        if session == _EXTRA:
+            return Moment(handle, chunk[:at], extra, chunk[at + _TICKET.size :])
+    return Moment(handle, chunk)
 
 
 def embedded_name(cell_id: int) -> str:
@@ -33,7 +76,7 @@ def read_moment(directory: Directory, cell_id: int, instance: int, prefix: str =
     """Check all of a snapshot, and return the moment that it belongs to. Raises BadSnapshot, OSError."""
     handle = read_handle(directory, cell_id, instance, prefix)
     parts = data_in(directory, cell_id, handle, prefix)
-    moment = Moment(handle, next(parts, b""))
+    moment = _decode(handle, next(parts, b""))
     for _ in parts:
         pass
     return moment
@@ -45,11 +88,12 @@ class Progress:
     def __init__(self, members: bytes) -> None:
         """Begin before the first value. `members` is a value that names the members in force."""
         self.instance = 0
+        self.extra = 0  # values in bundles, besides the first of each. An entry's last value has the number of both
         self.epoch = 0  # grows with each mastership
         self.opened = 0  # the number at which the last one began
         self.written_ms = 0  # the wall time in the last timestamp entry (`Submissions`); 0: there is none
-        # The epoch that the last `recover` has named; it only ranks logs. `epoch` must not jump to it as that of a cell
-        # does, since members of earlier releases would then drop all later values.
+        # The epoch that the last `recover` has named. `epoch` must not jump to it as that of a cell does: stored values
+        # after a recovery name the epoch without it.
         self.recovery_epoch = 0
         self._history = 0  # the log hash
         self._members = members
@@ -61,10 +105,21 @@ class Progress:
         """Begin after this instance instead, like the log. The rest is unknown until `resume`."""
         self.instance, self._history, self._members = instance, history, members
 
-    def add(self, instance: int, header: Value, value: bytes) -> None:
-        """Take the next value."""
+    @property
+    def token(self) -> int:
+        """The epoch as programs see it. It also grows with each recovery, by more than the lost masterships."""
+        return self.recovery_epoch + self.epoch
+
+    def add(self, instance: int, header: Value, value: bytes) -> Origin | None:
+        """Take the next entry. If it has values that count, return whose they are."""
         self.instance = instance
         self._history = extend_log_hash(self._history, header.checksum)
+        if header.kind == OPERATIONS and header.epoch == self.epoch:
+            session, ticket = (header.time_ms >> TICKET_BITS) << 32 | header.operations, header.time_ms & BUNDLE - 1
+            if is_bundle := bool(header.time_ms & BUNDLE):
+                self.extra += max(_count(value, VALUE_BYTES) - 1, 0)
+            self.came_out(session, ticket)
+            return Origin(session, ticket, is_bundle)
         if header.kind == EPOCH:
             self.epoch += 1
             self.opened = int.from_bytes(value[VALUE_BYTES : VALUE_BYTES + 8], "little")
@@ -75,6 +130,7 @@ class Progress:
             self.epoch += 1
         elif header.kind == NOOP and header.time_ms:
             self.written_ms = header.time_ms
+        return None
 
     def _ends_epoch(self, header: Value) -> bool:
         # An entry that is not of the epoch's master may have displaced a value, which later ones must not overtake.
@@ -92,8 +148,12 @@ class Progress:
         """Return the last submission of this session that came out, 0: none did."""
         return self._tickets.get(session, 0)
 
-    def now(self) -> Moment:
-        """Return the present moment."""
+    def last_session(self) -> int | None:
+        """Return the session of the last submission that came out."""
+        return next(reversed(self._tickets), None)
+
+    def now(self, rest: bytes = b"") -> Moment:
+        """Return the present moment, at which the program lacks these values of the last entry."""
         handle = Handle(
             self.instance,
             self._history,
@@ -106,7 +166,7 @@ class Progress:
         )
         fields = (_WRITTEN_MS, self.written_ms), (_RECOVERY_EPOCH, self.recovery_epoch)
         tickets = [*self._tickets.items(), *(field for field in fields if field[1])]
-        return Moment(handle, b"".join(_TICKET.pack(*ticket) for ticket in tickets))
+        return Moment(handle, b"".join(_TICKET.pack(*ticket) for ticket in tickets), self.extra, rest)
 
     def is_at(self, moment: Moment) -> bool:
         """Return whether the values so far are the same as at that moment."""
@@ -116,6 +176,6 @@ class Progress:
         """Go on from that moment, which `is_at` has confirmed."""
         handle = moment.handle
         self.epoch, self.opened, self._members = handle.epoch, handle.opened, handle.members
-        self._tickets = dict(_TICKET.iter_unpack(moment.tickets))
+        self._tickets, self.extra = dict(_TICKET.iter_unpack(moment.tickets)), moment.extra
         self.written_ms = self._tickets.pop(_WRITTEN_MS, 0)
         self.recovery_epoch = max(self.recovery_epoch, self._tickets.pop(_RECOVERY_EPOCH, 0))

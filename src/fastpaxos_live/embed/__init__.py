@@ -1,9 +1,14 @@
 """The replicated log for your own program (PML figure 2): docs/develop/embedding.md."""
 
-from ..host.exits import MustRebuild, Outnumbered, Removed
+from ..disk.datadir import DataDirError
+from ..disk.files import LostState
+from ..host.exits import Fatal, LevelUnsupported, MustRebuild, Outnumbered, Removed
 from ..host.member_changes import Refused
-from .log import Ended, Log
+from .errors import Busy, Ended, Fenced, Skipped
+from .log import Log, Status
 from .snapshots import Snapshot
-from .submissions import Busy
 
-__all__ = ["Busy", "Ended", "Log", "MustRebuild", "Outnumbered", "Refused", "Removed", "Snapshot"]
+__all__ = [
+    "Busy", "DataDirError", "Ended", "Fatal", "Fenced", "LevelUnsupported", "Log", "LostState", "MustRebuild",
+    "Outnumbered", "Refused", "Removed", "Skipped", "Snapshot", "Status",
+]  # fmt: skip

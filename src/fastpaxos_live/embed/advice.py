@@ -8,17 +8,23 @@ _ARGUMENTS = {
     ", or use `member replace`": "",
     "append a [[replica]] table for each new voter to its file, or ": "",
     "--force": "force=True",
+    "were started with --new": "run with `new`",
     "--new": "new=True",
+    "so it can't be formatted": 'so it can\'t be formatted: new="auto" works at every start',
     "`member add`": "`add`",
     "`member move`": "`move`",
     "(`serve --join`)": "and join=True",
 }
 
 
-def for_library(error: _E) -> _E:
-    """Return the same error, with its advice in the terms of `Log`."""
-    text = str(error)
+def in_arguments(text: str) -> str:
+    """Return a text with its advice in the terms of `Log`."""
     for command, argument in _ARGUMENTS.items():
         text = text.replace(command, argument)
-    error.args = (text,)
+    return text
+
+
+def for_library(error: _E) -> _E:
+    """Return the same error, with such a text."""
+    error.args = (in_arguments(str(error)),)
     return error

@@ -1,39 +1,26 @@
 """One member of a cell whose log holds a program's values: its files, its peers, and its interface to the program."""
 
 import asyncio
-import re
 import secrets
-from collections import deque
 from collections.abc import Callable, Iterable, Mapping
 from concurrent.futures import Future
 from contextlib import AsyncExitStack, closing, suppress
+from contextvars import copy_context
 from errno import EACCES
 from functools import partial
 from math import inf
 from pathlib import Path
 from socket import socket
 from threading import RLock, get_ident
-from typing import Any, BinaryIO, cast
+from typing import Any, BinaryIO, Literal, NamedTuple
 
-import structlog
-from structlog.stdlib import LoggerFactory
+import uvloop
 
-from ..config.cell import (
-    CellConfig,
-    Lease,
-    Limits,
-    ReplicaConfig,
-    cell_terms,
-    is_unspecified,
-    parse_address,
-    replica_config,
-)
-from ..config.fsync import parse_fsync
-from ..config.settings import NAME
-from ..cores import CORES, load_core
+from ..config.cell import cell_terms, parse_address, replica_config
+from ..cores import load_core
 from ..disk.datadir import DataDirError, Identity
 from ..disk.files import Directory
-from ..disk.progress import Moment, Progress, embedded_name, read_moment
+from ..disk.progress import SESSION_BITS, Moment, read_moment
 from ..disk.startup import REFUSALS, Started
 from ..host.exits import Fatal, Installed, LogDiverged, Moved, MustRebuild, Removed
 from ..host.handover import hand_over_before_stop
@@ -41,31 +28,30 @@ from ..host.host import Host
 from ..host.limits import HostLimits
 from ..host.member_changes import Refused, Request
 from ..host.roster import Roster, recall
-from ..interfaces import Config, Replica
-from ..peers.handshake import SECRET_BYTES, handshake_key
+from ..interfaces import Config
+from ..peers.handshake import handshake_key
 from ..peers.seats import Membership, Seat
-from ..server.edge.interface import Hooks
-from ..server.edge.plain import Edge
+from ..server.edge.interface import Hooks, load_edge
 from ..server.files import ReadOnlyDirectory, warn_of_copy_on_write
+from ..server.loggers import own_logger
 from ..server.members import at_start
 from ..server.peers.links import Links
 from ..server.peers.roll_call import call_roll, level_to_raise
 from ..server.runtime import AsyncioRuntime
 from ..server.sockets import local_endpoints
-from ..spec.limits import GROUP_ALIGN, REPLICAS_MAX
 from ..text.hosts import is_loopback
+from ._values import Result
 from .advice import for_library
+from .arguments import LEASE, cell_of, check_arguments, lease_of, member_texts, names_of
 from .driven import Driven
+from .errors import Ended
 from .forks import Connections, KeptDirectory, unshared
+from .logs import member_logger
 from .members import Changes, await_seat
+from .session import Reign, Session
 from .snapshots import Report, Reports, Saver, Snapshot, open_data
-from .submissions import SESSION_BITS, WAITING_BYTES_MAX, Busy, Submissions, cost
-
-logger = structlog.get_logger()
 
 SEGMENT_BYTES = 16 << 20  # of each file of the log
-WINDOW = 32  # values in flight
-TAKEN_AT_ONCE = 100  # submissions; then the loop does its other work
 LIMITS = HostLimits(stop_s=inf, abandon_s=inf)  # the process goes on, so no file operation may outlive its member
 _UNPROTECTED = "is open to other machines and there is no authentication: pass a `secret`, or insecure=True"
 
@@ -74,123 +60,86 @@ def _ignore(*_: object) -> None:
     """Do nothing, since there are no clients."""
 
 
-def _check_members(members: Mapping[str, str]) -> None:
-    for name in members:
-        if not re.fullmatch(NAME, name):
-            raise ValueError(f"{name!r} is no name: 1 to 64 letters, digits, dots, hyphens and underscores")
-    addresses = {name: parse_address(address) for name, address in members.items()}
-    if len(set(addresses.values())) < len(members):
-        raise ValueError("two members have the same address")
-    for name, address in addresses.items():
-        if is_unspecified(address.host):
-            raise ValueError(f"{name!r}: other members can't connect to {address.host}")
+class Status(NamedTuple):
+    """What a member knows of the master. Another one may have been elected meanwhile."""
 
-
-def _texts(members: Mapping[str, str] | None) -> tuple[str, ...]:
-    _check_members(members or {})
-    return tuple(_member(0, name, address, Path()).text() for name, address in (members or {}).items())
-
-
-def _names(names: Iterable[str] | str) -> tuple[str, ...]:
-    return (names,) if isinstance(names, str) else tuple(map(str, names))
-
-
-def _check(members: Mapping[str, str], cell: int, secret: bytes | None, core: str) -> None:
-    # The checks of a cell's configuration file: peers see these settings, or rely on them.
-    if not 1 <= len(members) <= REPLICAS_MAX:
-        raise ValueError(f"a log has 1 to {REPLICAS_MAX} members")
-    _check_members(members)
-    if not 0 < cell < 1 << 64:
-        raise ValueError(f"cell {cell} is not within 1 to 2**64-1")
-    if secret is not None and not (isinstance(secret, bytes) and len(secret) == SECRET_BYTES):
-        raise ValueError(f"a secret has {SECRET_BYTES} bytes")
-    if core not in CORES:
-        raise ValueError(f"there is no core {core!r}; there are: {', '.join(CORES)}")
-
-
-def _member(id: int, name: str, address: str, data: Path) -> ReplicaConfig:
-    peer = parse_address(address)
-    return ReplicaConfig(id, name, client=peer, peer=peer, admin=peer, data=data)
-
-
-class Ended(Exception):
-    """The log ended before the value came out of it. The value may be in the log, may still enter it, or never will."""
+    master: str | None  # its name; None: this member can't reach any
+    is_master: bool  # it is this member
+    epoch: int  # of that master, or else of the last one: a fencing token, which grows with each mastership
 
 
 class Log:
     """A log with the same values in the same order on every member.
 
-    `submit` may be called from any thread, also before `run`. `run` occupies its thread until `stop`. In that thread it
-    calls `on_value` with the instance and the bytes of every value, first for those that are in the log already. If a
-    snapshot has the first values, it calls `on_snapshot` instead of them, with the last instance in it and a file to
-    read. More threads write and read the files.
+    `run` occupies its thread until `stop`. In that thread it calls `on_value` with the instance and the bytes of every
+    value, first for those that are in the log already. If a snapshot has the first values, it calls `on_snapshot`
+    instead of them, with the last instance in it and a file to read. More threads write and read the files.
+
+    Any thread may call the other methods, also before `run`. The futures of `submit`, `execute` and `barrier` can be
+    awaited, too.
     """
 
     def __init__(
-        self, members: Mapping[str, str], name: str, data: str | Path, on_value: Callable[[int, bytes], None], *,
-        on_snapshot: Callable[[int, BinaryIO], None] | None = None, cell: int, secret: bytes | None = None,
-        new: bool = False, fsync: str = "always", core: str | None = None, finish_upgrade: bool = False,
-        join: bool = False, bootstrap: str = "all", insecure: bool = False, sync_mark: bool = False,
+        self, members: Mapping[str, str], name: str, data: str | Path, on_value: Callable[[int, bytes], object], *,
+        on_snapshot: Callable[[int, BinaryIO], None] | None = None, on_master: Callable[[Status], object] | None = None,
+        cell: int, secret: bytes | None = None, new: bool | Literal["auto"] = False, fsync: str = "always",
+        core: str | None = None, finish_upgrade: bool = False, join: bool = False, bootstrap: str = "all",
+        insecure: bool = False, sync_mark: bool = False, election_timeout_ms: int = LEASE.election_timeout_ms,
+        heartbeat_ms: int = LEASE.heartbeat_ms,
     ) -> None:
         """Configure the member. Raises ValueError for invalid settings.
 
         `members` maps the name of each member to its address ("host:port"), and is the same on all of them. `name` is
-        this member's name, and `data` its directory, which `new` formats. `cell` is a number that no other cell has.
-        `secret` is 32 bytes that all members share. Addresses beyond loopback need it, or else `insecure`: then any
-        host that reaches them may speak as a member. `fsync` and `sync_mark` are the settings of a cell.
+        this member's name, and `data` its directory. `cell` is a number that no other cell has. `secret` is 32 bytes
+        that all members share. Addresses beyond loopback need it, or else `insecure`: then any host that reaches them
+        may speak as a member. `fsync`, `sync_mark` and the two times are the settings of a cell. `on_master` gets each
+        new `status`, in the thread of `run`.
+
+        `new="auto"` is for every start: a log begins once all members run with empty directories, but never with a
+        list of one. `new=True` is only for the first start. With that and `bootstrap="majority"` a majority is enough,
+        even if a member that is down has data. Once `change_members` was used, the log decides who the members are. A
+        member that it adds is started with `join`, and with `members` that name itself and any running member.
 
         With `finish_upgrade`, this member raises the log to the highest level of this release as soon as it is the
         master and all members support that; no earlier release can then be a member.
-
-        A new log begins once all its members run with `new`. With `bootstrap="majority"` a majority is enough, even
-        if a member that is down has data. Once `change_members` was used, the log decides who the members are. A
-        member that it adds is started with `join`, and with `members` that name itself and any running member.
         """
+        if isinstance(new, str) and new != "auto":
+            raise ValueError(f'new is True, False or "auto", not {new!r}')
+        if new == "auto" and bootstrap == "majority":
+            raise ValueError('new="auto" needs bootstrap="all": a majority may have lost its directories')
         if join and (new or len(members) < 2):
             raise ValueError("a member that joins is not `new`, and needs the address of another one")
-        if bootstrap not in ("all", "majority"):
-            raise ValueError(f'bootstrap is "all" or "majority", not {bootstrap!r}')
         self._joins = join
-        self._finishes_upgrade = finish_upgrade
         self._core = core or "cython"
-        _check(members, cell, secret, self._core)
+        check_arguments(members, cell, secret, self._core)
         self._may_be_public = insecure or secret is not None
         self._check_private(members)
         self._syncs_marks = sync_mark
-        if not str(data) or "\0" in str(data):
-            raise ValueError(f"{str(data)!r} is no name of a directory")
-        data = Path(data).absolute()  # the program may change its working directory
         self._secret = secret
-        self._new = new
-        self._on_value = on_value
+        self._reuses = new == "auto"
+        self._new = len(members) > 1 if self._reuses else bool(new)  # nobody could tell one member that it had data
         self._on_snapshot = on_snapshot
-        self._delivered = 0  # the last instance that the program got, alone or in a snapshot
-        self._progress: Progress | None = None  # up to there; a log that is being rebuilt has less for a while
+        self._on_master = on_master
         self._generation = 0  # of the log that the program got values from
-        self._config = CellConfig(
-            path=data, name=embedded_name(cell), id=cell,
-            replicas=tuple(_member(id, *member, data) for id, member in enumerate(members.items(), 1)),
-            fsync=parse_fsync(fsync), core=None, redirect="auto", reads="lease", align=GROUP_ALIGN, secret=None,
-            limits=Limits(window=WINDOW), lease=Lease(), bootstrap=bootstrap,
-        )  # fmt: skip
+        self._config = cell_of(members, data, cell, fsync, bootstrap, lease_of(election_timeout_ms, heartbeat_ms))
         self._me = self._config.replica(name)  # as the log has it, once the member runs
         self._seats = {replica.name: replica.seat() for replica in self._config.replicas}
+        self._logger = member_logger(name, self._name_of)
+        self._status = Status(None, False, 0)
+        self._session = Session(
+            cell, secrets.randbits(SESSION_BITS), on_value, wake=partial(self._wake, self._touch),
+            on_reign=self._on_reign, check=self._check_generation, finishes_upgrade=finish_upgrade)
         self._requests: dict[Future[dict[str, Seat]], Request] = {}  # changes of members without an outcome
         self._begun: set[Future[dict[str, Seat]]] = set()  # of them, those that the present host pursues
-        self._new_values: deque[tuple[bytes, Future[int]]] = deque()
-        self._new_bytes = 0  # of them
-        self._woken = False  # the loop will take them
-        self._open: set[Future[int]] = set()  # of values submitted, and not out of the log yet
-        self._submissions: Submissions | None = None
         self._reports = Reports()
         self._connections = Connections()
-        self._thread = 0  # of `run`
+        self._thread = 0  # of `run`, once it has a member
         self._loop: asyncio.AbstractEventLoop | None = None
         self._ended = asyncio.Event()
         self._error: BaseException | None = None  # why the member ends; None: it was stopped
         self._stopping = False
         self._running = False
-        self._over = False  # values submitted from now on fail
+        self._over = False  # requests from now on fail
         self._lock = RLock()  # a signal handler may call `stop` within `submit`
 
     def _check_private(self, members: Mapping[str, str]) -> None:
@@ -198,30 +147,34 @@ class Log:
             if not self._may_be_public and not is_loopback(parse_address(address).host):
                 raise ValueError(f"{name!r}: {address} {_UNPROTECTED}")
 
-    def submit(self, value: bytes) -> "Future[int]":
+    def submit(self, value: bytes) -> "Result[int]":
         """Submit a value, which enters the log once if this member runs that long; the result is then its instance.
 
         The future's exception is Busy if too much waits already, ValueError if the value is too long, or Ended. Raises
         TypeError unless the value is bytes.
         """
-        if not isinstance(value, bytes | bytearray | memoryview):
-            raise TypeError(f"a value is bytes, not {type(value).__name__}")
-        result: Future[int] = Future()
-        value = bytes(value)  # a copy, if it can change
-        with self._lock:
-            if self._over:
-                error: Exception | None = Ended()
-            elif self._new_values and self._new_bytes + cost(value) > WAITING_BYTES_MAX:
-                error = Busy(f"{WAITING_BYTES_MAX} bytes wait already")
-            else:
-                error = None
-                self._new_values.append((value, result))
-                self._new_bytes += cost(value)
-                if not self._woken:
-                    self._woken = self._wake(self._take)
-        if error is not None:
-            result.set_exception(error)
-        return result
+        return self._session.values.add(value)
+
+    def execute(self, value: bytes, *, epoch: int | None = None) -> "Result[Any]":
+        """Submit a value; the result is what `on_value` returns for it at this member.
+
+        With `epoch`, the members apply it only if the log has that epoch at its place; else the future's exception is
+        Fenced. That is Skipped if a snapshot replaces the value here, and Refused for an epoch before `finish_upgrade`.
+        Otherwise this is like `submit`.
+        """
+        return self._session.values.add(value, True, epoch)
+
+    def barrier(self) -> "Result[int]":
+        """Return a future that ends once this member has applied all that any member had applied before the call.
+
+        Its result is the instance that this member has reached. Its exception is Busy, Ended, or Refused before
+        `finish_upgrade`.
+        """
+        return self._session.waiting_barriers.add(b"")
+
+    def status(self) -> Status:
+        """Return what this member knows of the master."""
+        return self._status
 
     def members(self) -> dict[str, Seat]:
         """Return the members by name, as far as this one knows; `peer` is the address. Any thread may call this."""
@@ -237,7 +190,7 @@ class Log:
         allows an even number of voters. The future's exception is Refused, whose text says why, or Ended; a change may
         be repeated. Raises ValueError for an invalid name or address.
         """
-        request = Request(_texts(add), _texts(move), _names(promote), _names(remove), force)
+        request = Request(member_texts(add), member_texts(move), names_of(promote), names_of(remove), force)
         self._check_private({**(add or {}), **(move or {})})
         result: Future[dict[str, Seat]] = Future()
         result.set_running_or_notify_cancel()
@@ -274,9 +227,9 @@ class Log:
         """
         if self._on_snapshot is None:
             raise RuntimeError("a Log that takes snapshots needs on_snapshot")
-        if self._submissions is None or get_ident() != self._thread:
+        if get_ident() != self._thread:
             raise RuntimeError("a snapshot begins in the thread of `run`, such as in on_value")
-        return Snapshot((self._progress or self._submissions.progress).now(), self._report)
+        return Snapshot(self._session.delivery.moment(), self._report)
 
     def _report(self, report: Report) -> None:
         with self._lock:
@@ -313,48 +266,42 @@ class Log:
     def run(self) -> None:
         """Be a member until `stop`. Raises RuntimeError if it is called a second time.
 
-        Raises the error that ended the member, with a text of one line: Removed, MustRebuild, Outnumbered, OSError,
-        LevelUnsupported, EdgeFailed, or one of `fastpaxos_live.disk.startup.REFUSALS`. Also raises the exceptions of
-        `on_value` and `on_snapshot`.
+        Raises the error that ended the member, with a text of one line: DataDirError, LostState, OSError, or Fatal,
+        such as Removed, MustRebuild, Outnumbered or LevelUnsupported. Also raises the exceptions of the callbacks.
         """
         with self._lock:
             if self._running:
                 raise RuntimeError("this member runs already, or has ended; another Log can take its place")
             self._running = True
-        self._thread = get_ident()
-        if not structlog.is_configured():  # log to the program's own log
-            shown = structlog.processors.KeyValueRenderer(key_order=["event"])
-            structlog.configure([shown], logger_factory=LoggerFactory())
         try:
-            asyncio.run(self._run())
+            uvloop.run(self._run())
         except (Removed, *REFUSALS) as error:
             for_library(error)
             raise
         finally:
             with self._lock:
                 self._over = True
-                left: list[Future[Any]] = [result for _, result in self._new_values]
-                self._new_values.clear()
             while self._reports.first() is not None:
-                left += self._reports.end()
+                for result in self._reports.end():
+                    if result.set_running_or_notify_cancel():
+                        result.set_exception(Ended())
             while self._requests:
                 self._requests.popitem()[0].set_exception(Ended())
-            while self._open:
-                self._open.pop().set_exception(Ended())
-            for result in left:
-                if result.set_running_or_notify_cancel():
-                    result.set_exception(Ended())
+            self._session.close()
 
-    def _wake(self, work: Callable[[], None]) -> bool:
+    def _wake(self, work: Callable[[], None]) -> None:
         # Lets the loop do that soon, if there is one.
         with self._lock:
-            if self._loop is None:
-                return False
-            self._loop.call_soon_threadsafe(work)
-            return True
+            if self._loop is not None:
+                self._loop.call_soon_threadsafe(work, context=self._variables)
+
+    def _touch(self) -> None:
+        self._edge.touch()
 
     async def _run(self) -> None:
         me, config, new = self._me, self._config, self._new
+        own_logger.set(self._logger)
+        self._variables = copy_context()
         directory, runtime = KeptDirectory(me.data), AsyncioRuntime(str(me.data))
         try:
             known = None
@@ -370,14 +317,14 @@ class Log:
                         return
                 host = Host(
                     runtime, LIMITS, directory, Identity(config.id, config.name, me.id, me.name), new=new,
-                    replicas=len(config.replicas), fsync=str(config.fsync), segment_bytes=SEGMENT_BYTES, reuse=False,
-                    seats=[replica.seat() for replica in config.replicas], known=known,
+                    replicas=len(config.replicas), fsync=str(config.fsync), segment_bytes=SEGMENT_BYTES,
+                    reuse=self._reuses, seats=[replica.seat() for replica in config.replicas], known=known,
                     begins_with_all=config.bootstrap == "all")
                 try:
                     with unshared(directory.descriptors):
                         return await self._serve(runtime, host)
                 except (Installed, Moved) as reason:  # the member restarts from that snapshot, or at that address
-                    logger.info(str(reason))
+                    self._logger.info(str(reason))
                     new, self._error = False, None
                     self._ended.clear()
                 finally:
@@ -395,13 +342,9 @@ class Log:
     def _make(self, own: Config) -> Driven:
         config = self._config
         settings = replica_config(config, self._me.name, secrets.randbits(64), secret=self._secret)
-        member = load_core(self._core).LogMember(settings | own)
-        if self._submissions is None:
-            session = secrets.randbits(SESSION_BITS)
-            self._submissions = Submissions(member, config.id, self._me.id, session, self._deliver)
-        else:
-            self._submissions.restart(member)
-        return Driven(member, self._submissions, self._me.id if self._finishes_upgrade else 0, self._me.id)
+        self._session.restart(load_core(self._core).LogMember(settings | own), self._me.id)
+        self._thread = get_ident()
+        return Driven(self._session)
 
     def _load(self, driven: Driven, directory: Directory, cell_id: int, instance: int) -> Callable[[], bool]:
         moment = read_moment(directory, cell_id, instance)
@@ -410,17 +353,16 @@ class Log:
     async def _serve(self, runtime: AsyncioRuntime, host: Host) -> None:
         self._data_dir = host.data_dir
         started = host.recover(
-            self._make, self._load, beat_us=self._config.lease.heartbeat_ms * 1000, touch=lambda: self._edge.touch(),
+            self._make, self._load, beat_us=self._config.lease.heartbeat_ms * 1000, touch=self._touch,
             on_end=self._end, smaller="name all members again")
         async with AsyncExitStack() as on_error:
             on_error.callback(started.storage.close)
             links = self._start(host, started, on_error)
+            self._edge.start()
             on_error.pop_all()
-        self._edge.start()
         links.start()
         with self._lock:
             self._loop = asyncio.get_running_loop()
-        self._take()
         self._begun.clear()
         self._begin_changes()
         try:
@@ -469,22 +411,25 @@ class Log:
                 host.fail(Moved(f"this member has the new address {seat.peer}"))
 
         def on_divergence(master: int, instance: int) -> None:
-            name = next((seat.name for seat in self._seats.values() if seat.id == master), f"#{master}")
-            host.fail(LogDiverged(me.name, name, instance, str(me.data)))
+            host.fail(LogDiverged(me.name, self._name_of(master) or f"#{master}", instance, str(me.data)))
+
+        def after_turn(wall_ms: int) -> bool:
+            host.roster.poll()
+            return self._session.go_on(wall_ms)
 
         host.following.watch_own(on_own_seat)
         host.roster.subscribe(partial(self._follow, host.roster))
         self._follow(host.roster)
         self._changes = Changes(host.context, host.first_call)
-        driven.after_turn, driven.submissions.on_members = host.roster.poll, self._changes.on_message
+        self._session.on_members = self._changes.on_message
 
         hooks = Hooks(
             lambda *_: (b"",), _ignore, _ignore, partial(self._lost, links), host.fail, on_divergence, _ignore,
             partial(host.on_disk_full, effect="values wait"), _ignore, host.on_parts, host.data_dir.record_lease,
-            host.catch_up.begins_at, host.data_dir.record_level,
+            host.catch_up.begins_at, host.data_dir.record_level, after_member_turn=after_turn,
         )
-        self._edge = Edge(
-            loop, cast(Replica, driven), len(config.replicas), me.id, storage, found.position, config.fsync, hooks)
+        self._edge = load_edge(self._core)(
+            loop, driven, len(config.replicas), me.id, storage, found.position, config.fsync, hooks)
         on_error.push_async_callback(self._abandon_edge)
         loop.set_exception_handler(partial(self._on_exception, host))
         self._saver = Saver(host.context, host.files, self._reports)
@@ -497,6 +442,20 @@ class Log:
 
     def _follow(self, roster: Roster) -> None:
         self._seats = {seat.name: seat for seat in roster.seats.values()}
+
+    def _name_of(self, id: int) -> str | None:
+        return next((seat.name for seat in self._seats.values() if seat.id == id), None)
+
+    def _on_reign(self, reign: Reign) -> None:
+        before, name = self._status, (self._name_of(reign.master) or f"#{reign.master}") if reign.master else None
+        self._status = Status(name, reign.master == self._me.id, reign.epoch)
+        if name is not None:
+            event = "master back" if reign.epoch == before.epoch else "master elected"
+            self._logger.info(event, master=name, epoch=reign.epoch)
+        elif not self._over:
+            self._logger.info("master lost", master=before.master)
+        if self._on_master is not None:
+            self._on_master(self._status)
 
     def _own_address(self) -> tuple[str, int]:
         # The log's, unless it is another machine's: a member that was moved while it was down knows only the old one.
@@ -511,17 +470,14 @@ class Log:
     def _adopt(self, sock: socket, peer: int, channel: int) -> None:
         self._connections.add(sock, peer, channel)
         self._edge.adopt_peer(sock, peer, channel)
+        if not channel:
+            self._logger.info("peer connected", peer=peer)
 
     def _lost(self, links: Links, peer: int, channel: int, refused: bool) -> None:
         self._connections.end(peer, channel)
         links.lost(peer, channel, refused)
-
-    def _deliver(self, instance: int, value: bytes) -> None:
-        # If the log turns out to be damaged, the member is rebuilt, and replays values that `on_value` got.
-        self._check_generation()
-        if instance > self._delivered:
-            self._reach(instance)
-            self._on_value(instance, value)
+        if not channel:
+            self._logger.info("peer lost", peer=peer)
 
     def _check_generation(self) -> None:
         # A member that rebuilds within one run may find a recovered log, which has other values at the same instances.
@@ -531,45 +487,12 @@ class Log:
                 "the log was recovered, and may lack values that this program has got: start it with an empty state")
         self._generation = generation
 
-    def _reach(self, instance: int) -> None:
-        assert self._submissions is not None
-        self._delivered, self._progress = instance, self._submissions.progress
-
     def _deliver_snapshot(self, directory: Directory, cell_id: int, moment: Moment) -> None:
-        instance = moment.handle.instance
-        self._check_generation()
-        if instance <= self._delivered:
-            return
         if self._on_snapshot is None:
-            raise RuntimeError(f"only a snapshot has the values up to instance {instance}: this Log needs on_snapshot")
+            raise RuntimeError(
+                f"only a snapshot has the values up to instance {moment.number}: this Log needs on_snapshot")
         with open_data(directory, cell_id, moment) as data:
-            self._on_snapshot(instance, data)
-        self._reach(instance)
-
-    def _take(self) -> None:
-        assert self._submissions is not None
-        self._edge.touch()
-        for _ in range(TAKEN_AT_ONCE):
-            with self._lock:
-                if not self._new_values:
-                    self._woken = False
-                    return
-                value, result = self._new_values.popleft()
-                self._new_bytes -= cost(value)
-            if not result.set_running_or_notify_cancel():
-                continue
-            try:
-                self._submissions.submit(value, partial(self._finish, result))
-            except (Busy, ValueError) as error:
-                result.set_exception(error)
-            else:
-                self._open.add(result)
-        with self._lock:
-            self._woken = self._wake(self._take)
-
-    def _finish(self, result: "Future[int]", instance: int) -> None:
-        self._open.remove(result)
-        result.set_result(instance)
+            self._on_snapshot(moment.number, data)
 
     def _end(self, error: BaseException) -> None:
         if not self._ended.is_set():
@@ -580,7 +503,7 @@ class Log:
         error = context.get("exception")
         if not context.get("fatal"):
             if "handle" in context:  # of a callback, such as a task of the host; a broken connection is not logged
-                logger.error(context["message"], exc_info=error)
+                self._logger.error(context["message"], exc_info=error)
         elif error:
             self._end(error)
         else:

@@ -8,19 +8,16 @@ import json
 from collections.abc import Callable, Iterable
 from typing import cast
 
-import structlog
-
 from ..host.context import Context
 from ..host.member_changes import NotYet, Refused, Request, change
 from ..host.runtime import Event
 from ..interfaces import LogMember
 from ..peers.handshake import Refused as NoPeer
 from ..peers.seats import Membership
+from ..server.loggers import log
 from ..server.peers.joining import hello_of
 from ..text import Address
-from .submissions import about_members
-
-logger = structlog.get_logger()
+from .messages import ABOUT_MEMBERS, HEAD
 
 PATIENCE_S = 60.0  # for a master, and for new voters to catch up
 ANSWER_S = 10.0  # until a request is sent again
@@ -90,7 +87,7 @@ class Changes:
 
     def _send(self, peer: int, number: int, message: dict[str, object]) -> bool:
         self._context.touch()
-        return self._member.send(peer, about_members(number, json.dumps(message).encode()))
+        return self._member.send(peer, HEAD.pack(0, ABOUT_MEMBERS, number) + json.dumps(message).encode())
 
     def on_message(self, peer: int, number: int, data: bytes) -> None:
         """Take a request or an answer of another member."""
@@ -138,5 +135,5 @@ async def await_seat(
                 reason = "it does not list this member: add it with change_members"
             if (peer, reason) not in logged:
                 logged.add((peer, reason))
-                logger.info("waiting to join", address=str(peer), reason=reason)
+                log.info("waiting to join", address=str(peer), reason=reason)
         await asyncio.sleep(2 * PAUSE_S)

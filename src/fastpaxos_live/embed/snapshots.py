@@ -51,7 +51,7 @@ class Reports:
         """Add one. If too many wait, the oldest one ends with the next one after it."""
         with self._lock:
             self._reports.append(report)
-            waiting = sorted(self._reports[1:], key=lambda each: each.moment.handle.instance)
+            waiting = sorted(self._reports[1:], key=lambda each: each.moment.number)
             if len(waiting) > KEPT:
                 waiting[1].done.extend(waiting[0].done)
                 self._reports.remove(waiting[0])
@@ -77,13 +77,14 @@ class Snapshot:
     @property
     def instance(self) -> int:
         """The instance of the last value in it."""
-        return self._moment.handle.instance
+        return self._moment.number
 
     def taken(self, data: bytes | Path) -> "Future[None]":
         """Report the snapshot: the state after `instance`, as bytes or as a file. May be called from any thread.
 
-        The future ends when the log has a durable copy, or newer snapshots; until then the file must not change. Its
-        exception is the reason for a failure: then the log is as before. Raises TypeError for other data.
+        The future ends when the log has a durable copy, or another snapshot that replaces as many entries; until then
+        the file must not change. Its exception is the reason for a failure: then the log is as before. Raises TypeError
+        for other data.
         """
         if not isinstance(data, bytes | Path):
             raise TypeError(f"a snapshot is bytes, or the Path of a file, not {type(data).__name__}")
@@ -206,17 +207,18 @@ class Saver:
         except Exception as error:  # the file may be missing, or no file at all; the program decides what to do
             log.warning("no snapshot was taken", reason=reason_of(error))
             return error
-        log.info("snapshot taken", instance=instance, size=self._files.size, seconds=int(self._context.now() - began))
+        seconds = int(self._context.now() - began)
+        log.info("snapshot taken", instance=report.moment.number, size=self._files.size, seconds=seconds)
         return None
 
     def _is_wanted(self, instance: int) -> bool:
-        # Newer snapshots are worth more, whichever was reported first.
+        # Newer snapshots are worth more, whichever was reported first. Those within one bundle are worth the same.
         data_dir = self._context.data_dir
         known = snapshots(data_dir.directory)
         return instance not in known and instance > max(data_dir.meta.begins.instance, *known[KEPT - 1 : KEPT], 0)
 
     async def _copy(self, report: Report, writer: SnapshotWriter) -> None:
-        await self._files.run(writer.add_data, report.moment.tickets)
+        await self._files.run(writer.add_data, report.moment.encode())
         data = report.data
         source: BinaryIO = BytesIO(data) if isinstance(data, bytes) else await self._files.run(open, data, "rb")
 

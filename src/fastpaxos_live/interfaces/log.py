@@ -407,6 +407,21 @@ class LogMember(LogInterface, Protocol):
     def drain_heard(self) -> list[Message]:
         """Return what members have sent. Only data that was on its way when a channel was closed is lost."""
 
+    def tell_commit(self) -> None:
+        """As the master, send a heartbeat now. Otherwise members learn of a commit only with the next entry or beat."""
+
+    def hold_entries(self, is_held: bool) -> None:
+        """Let the entries that peers send wait, as behind a slow disk, while the program has values left to apply."""
+
+    def confirm(self) -> int:
+        """Ask a majority whether this member is still the master; return the round for `is_confirmed`.
+
+        Raises ValueError below LEVEL_CONFIRM.
+        """
+
+    def is_confirmed(self, round: int) -> bool:
+        """Return whether it is the master, and `chosen` is at least what any member had when `confirm` was called."""
+
     def master(self) -> int:
         """Return the master that can be reached now, or 0."""
 

@@ -11,9 +11,8 @@ from contextlib import suppress
 from pathlib import Path
 from threading import Lock
 
-import structlog
-
 from ..disk.files import Stat
+from .loggers import log
 
 RENAME_EXCHANGE = 2  # flag of Linux's renameat2
 # See ioctl_iflags(2). The numbers say that the argument is a long, but the kernel takes an int.
@@ -316,7 +315,7 @@ def copying_file_system(directory: Path) -> str:
 def warn_of_copy_on_write(directory: str) -> None:
     """Log it if the space that the log's files have reserved is not safe from other programs."""
     if system := copying_file_system(Path(directory)):
-        structlog.get_logger().warning(
+        log.warning(
             "this file system copies on write: if it fills up, the replica ends instead of refusing writes",
             file_system=system, directory=directory)
 

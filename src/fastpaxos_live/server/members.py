@@ -4,8 +4,6 @@ import errno
 from collections.abc import Callable
 from contextlib import closing, suppress
 
-import structlog
-
 from ..config.cell import CellConfig, ReplicaConfig
 from ..config.members import with_seats
 from ..config.settings import ROLES
@@ -18,11 +16,10 @@ from ..peers.seats import Membership, Seat
 from ..text import InputError, parse_address
 from .files import OsDirectory, kernel_boot_id
 from .listening import binding
+from .loggers import log
 from .peers.joining import hello_of
 from .sockets import address_text, is_in_use
 from .tls.certificates import certificates_of
-
-log = structlog.get_logger()
 
 
 def at_start(config: CellConfig, name: str, known: Membership | None = None) -> CellConfig:

@@ -10,11 +10,10 @@ from contextvars import copy_context
 from threading import Lock
 from typing import Any, TypeVar
 
-import structlog
-
 from ..host.runtime import ANY_THREAD, Job, Task, Timer
 from .edge.interface import boot_us, wall_ms
 from .files import kernel_boot_id, truncate_unused
+from .loggers import current_logger
 
 T = TypeVar("T")
 
@@ -29,7 +28,7 @@ class AsyncioRuntime:
     new_lock = staticmethod(Lock)
 
     def __init__(self, path: str) -> None:
-        self.log = structlog.get_logger()
+        self.log = current_logger()
         self._path = path
         self._loop = asyncio.get_running_loop()
         self._variables = copy_context()  # log lines take the replica's name from there, which other threads lack

@@ -10,11 +10,8 @@ from contextlib import ExitStack, suppress
 from ipaddress import ip_address
 from typing import NamedTuple
 
-import structlog
-
 from ..text.hosts import ANY
-
-log = structlog.get_logger()
+from .loggers import log
 
 ACCEPTS_MAX = 64  # connections accepted in one go, so that a flood can't starve the open ones
 BACKLOG = 1024

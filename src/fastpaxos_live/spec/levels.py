@@ -95,3 +95,5 @@ LEVEL_RUNS = 8
 """BUSY says whether the request of a long step has run"""
 LEVEL_CONFIRM = 8
 """a master confirms its reads with CONFIRM frames and STREAM_BACKED, and not only with heartbeats"""
+LEVEL_BUNDLES = 8
+"""the values of an embedded log share entries and may name an epoch, and its members ask the master for barriers"""

@@ -89,11 +89,28 @@ cdef void member_turn(Member *m, uint64_t boot_us, uint64_t wall_ms) noexcept no
         buf_free(&value)
     if log_awaits_quiet(&m.log):   # what a member has sent to the old master, it sends again
         log_note_quiet(&m.log, True)
+    log_ask_majority(&m.log)
 
 
 cdef void member_clock(Member *m, uint64_t boot_us, uint64_t wall_ms) noexcept nogil:
     m.now = u64_max(m.now, boot_us)
     log_clock(&m.log, m.now, wall_ms)
+
+
+cdef Log *member_log(Member *m) noexcept nogil:
+    return &m.log
+
+
+cdef uint64_t member_wakeup(Member *m) noexcept nogil:
+    return u64_max(m.now, log_wakeup(&m.log))
+
+
+cdef bint member_has_news(Member *m) noexcept nogil:
+    return buf_size(&m.chosen) > 0 or buf_size(&m.heard) > 0
+
+
+cdef uint64_t member_standing(Member *m) noexcept nogil:
+    return log_standing(&m.log)
 
 
 cdef class LogMember(LogInterface):
@@ -136,7 +153,7 @@ cdef class LogMember(LogInterface):
             member_turn(&self.member, boot_us, wall_ms)
 
     def wakeup(self) -> int:
-        return u64_max(self.member.now, log_wakeup(&self.member.log))
+        return member_wakeup(&self.member)
 
     def propose(self, bytes value) -> bool:
         cdef Buf b
@@ -166,6 +183,23 @@ cdef class LogMember(LogInterface):
 
     def drain_heard(self) -> list:
         return parts_take(&self.member.heard, interfaces.Message)
+
+    def tell_commit(self):
+        log_tick(self.log, True)
+
+    def hold_entries(self, bint is_held):
+        log_hold_entries(self.log, is_held)
+
+    def confirm(self) -> int:
+        cdef uint64_t round = log_next_round(self.log)
+        if log_level(self.log) < LEVEL_CONFIRM:
+            raise ValueError("a confirmation needs a higher level")
+        log_want_round(self.log)
+        log_ask_majority(self.log)
+        return round
+
+    def is_confirmed(self, uint64_t round) -> bool:
+        return log_serving(self.log) and round <= log_confirmed_round(self.log)
 
     def master(self) -> int:
         return log_master(&self.member.log)

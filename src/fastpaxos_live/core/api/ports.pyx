@@ -266,11 +266,6 @@ cdef bint replica_answer_next(ReplicaState *replica, Answer *answer) noexcept no
 
 
 # Peers.
-cdef void replica_peer_open(ReplicaState *replica, uint32_t peer, uint32_t channel) noexcept nogil:
-    replica_peer_close(replica, peer, channel)
-    log_open(&replica.log, peer, channel)
-
-
 cdef void replica_peer_close(ReplicaState *replica, uint32_t peer, uint32_t channel) noexcept nogil:
     cdef Client *c
     cdef uint32_t i
@@ -297,18 +292,18 @@ cdef Log *replica_log(ReplicaState *replica) noexcept nogil:
     return &replica.log
 
 
-cdef bint replica_wants_record(ReplicaState *replica) noexcept nogil:
+cdef bint log_wants_record(Log *log) noexcept nogil:
     # Whether the driver must record a lease duration or a level.
-    return log_lease_duration_wanted(&replica.log) or log_level_wanted(&replica.log)
+    return log_lease_duration_wanted(log) or log_level_wanted(log)
 
 
-cdef uint32_t replica_log_divergence(ReplicaState *replica, uint64_t *instance) noexcept nogil:
-    return log_diverged(&replica.log, instance)
+cdef uint32_t log_divergence(Log *log, uint64_t *instance) noexcept nogil:
+    return log_diverged(log, instance)
 
 
 cdef bint replica_has_fault(ReplicaState *replica) noexcept nogil:
     return replica.dbs.shared.fault != NULL
 
 
-cdef bint replica_has_parts(ReplicaState *replica) noexcept nogil:
-    return buf_size(log_parts(&replica.log)) > 0
+cdef bint log_has_parts(Log *log) noexcept nogil:
+    return buf_size(log_parts(log)) > 0

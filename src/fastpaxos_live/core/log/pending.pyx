@@ -15,6 +15,7 @@ cdef struct PendingFrames:
     uint32_t accepts      # how many of them are ACCEPTs
     uint64_t work         # of all entries applied, as the layer above counts it
     uint64_t work_before  # `work` at the last tick
+    bint is_held          # the layer above has entries left to apply, so no turn has a budget
     Buf snapshot_frames   # for the driver, which has the files (PML 5.5); each a Part with its sender
 
 
@@ -32,7 +33,11 @@ cdef inline void log_note_work(Log *log, uint64_t work) noexcept nogil:
 
 
 cdef inline bint pending_is_busy(Log *log) noexcept nogil:
-    return log.pending.work - log.pending.work_before >= log.settings.apply_work_max
+    return log.pending.is_held or log.pending.work - log.pending.work_before >= log.settings.apply_work_max
+
+
+cdef inline void log_hold_entries(Log *log, bint is_held) noexcept nogil:
+    log.pending.is_held = is_held
 
 
 cdef inline bint pending_must_wait(Log *log, const Head *h) noexcept nogil:
@@ -60,7 +65,7 @@ cdef bint pending_defers(Log *log, uint32_t peer, const Head *h, const char *dat
 cdef inline bint pending_is_ready(Log *log) noexcept nogil:
     # Whether a frame waits only for the next turn.
     cdef Head h
-    if not buf_size(&log.pending.frames):
+    if not buf_size(&log.pending.frames) or log.pending.is_held:
         return False
     memcpy(&h, log.pending.frames.data + log.pending.frames.start + sizeof(Part), HEADER_BYTES)
     return not (h.type == LEARN and log_is_late(log))

@@ -50,6 +50,7 @@ class FoundLog(NamedTuple):
     members: bytes = b""  # the members entry in force once all its entries are chosen
     has_map: bool = False  # its cell is in a cluster
     offset_ms: int = 0  # turns `time_ms` into a wall time
+    extra: int = 0  # turns `instances` of an embedded log into the number that its program sees
 
     @property
     def rank(self) -> tuple[int, int, int]:
@@ -131,7 +132,7 @@ def _read_embedded_log(directory: Directory, files: LogFiles) -> FoundLog:
     last_write = reader.commit_all(best.found.position)
     return _found(files, best, reader.member, newest, incarnation)._replace(
         time_ms=progress.written_ms, promised=max(reader.promised, newest), epoch=progress.recovery_epoch,
-        last_write=last_write)
+        last_write=last_write, extra=progress.extra)
 
 
 def _check_usable(directory: Directory, files: LogFiles, best: Reconstruction[R]) -> None:

@@ -55,7 +55,7 @@ def describe(log: FoundLog) -> dict[str, Any]:
     is_timed = log.time_ms or not is_embedded(log.meta)  # earlier releases wrote no timestamps
     said = {"cell": log.meta.cell, "replica": log.meta.replica}
     return {
-        **said, "sequence_number": number_text(log.newest), "instances": log.instances,
+        **said, "sequence_number": number_text(log.newest), "instances": log.instances + log.extra,
         "time": written if is_timed else None, "damage": log.damage, "rank": list(log.rank),
         "log": log_name(log.prefix), **({"needs_repair": True} if log.has_map else {}),
     }  # fmt: skip

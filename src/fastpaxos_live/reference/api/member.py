@@ -6,7 +6,7 @@ The log knows no keys and no clients. The application that proposes a value seal
 from ...codec.frames import Frame, members_are_sound, value_encode, value_hash, value_header, value_is_intact
 from ...interfaces import ChosenEntry, Message
 from ...spec.formats import EPOCH, HASH_XXH3, HEADER_BYTES, MEMBERS, NOOP, STREAM_DATA, VALUE_BYTES
-from ...spec.levels import LEVEL_XXH3
+from ...spec.levels import LEVEL_CONFIRM, LEVEL_XXH3
 from ...spec.limits import FLIGHT_BYTES_MAX, HEARD_BYTES_MAX, USUAL_FRAME_BYTES_MAX
 from ..log.paxos import PaxosLog
 from .log import LogInterface
@@ -89,6 +89,7 @@ class LogMember(LogInterface):
             self.log.propose(self.host._own_noop())
         if self.log.awaits_quiet():  # what a member has sent to the old master, it sends again
             self.log.note_quiet(True)
+        self.log.ask_majority()
 
     def wakeup(self) -> int:
         return max(self.now, self.log.wakeup())
@@ -123,6 +124,23 @@ class LogMember(LogInterface):
     def drain_heard(self) -> list[Message]:
         heard, self.host.heard, self.host.heard_bytes = self.host.heard, [], 0
         return heard
+
+    def tell_commit(self) -> None:
+        self.log.tick(nudge=True)
+
+    def hold_entries(self, is_held: bool) -> None:
+        self.log.hold_entries(is_held)
+
+    def confirm(self) -> int:
+        if self.log.level() < LEVEL_CONFIRM:
+            raise ValueError("a confirmation needs a higher level")
+        round = self.log.next_round()
+        self.log.want_round()
+        self.log.ask_majority()
+        return round
+
+    def is_confirmed(self, round: int) -> bool:
+        return self.log.serving() and round <= self.log.confirmed_round()
 
     def master(self) -> int:
         return self.log.master()

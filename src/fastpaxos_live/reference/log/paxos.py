@@ -353,6 +353,9 @@ class PaxosLog:
             self.events.lease_to_store = 0
             self.events.raise_event(M.M_LEASE_STORED, lease=lease_us)
 
+    def hold_entries(self, is_held: bool) -> None:
+        self.pending.is_held = is_held
+
     # --- confirmations
     def next_round(self) -> int:
         return self.confirmation.asked + 1

@@ -42,6 +42,7 @@ class PendingFrames:
     accepts: int = 0  # how many of them are ACCEPTs
     work: int = 0  # of all entries applied, as the layer above counts it
     work_before: int = 0  # `work` at the last tick
+    is_held: bool = False  # the layer above has entries left to apply, so no turn has a budget
     snapshot_frames: list[SnapshotFrame] = field(default_factory=list)
     snapshot_size: int = 0  # of those frames
 
@@ -67,11 +68,13 @@ class PendingFrames:
 
     def is_busy(self) -> bool:
         """Return whether the budget of this turn is spent."""
-        return self.work - self.work_before >= self.work_max
+        return self.is_held or self.work - self.work_before >= self.work_max
 
     def is_ready(self) -> bool:
         """Return whether a frame waits only for the next turn."""
-        return bool(self.frames) and not (self.frames[0].frame.type == LEARN and self.disk.is_late())
+        if not self.frames or self.is_held:
+            return False
+        return not (self.frames[0].frame.type == LEARN and self.disk.is_late())
 
     def pop(self) -> Deferred:
         """Remove and return the oldest frame."""

@@ -151,6 +151,7 @@ cdef class Edge:
     cdef list _free, _gone, _lost
     cdef UsualCalls usual
     cdef ReplicaState *state
+    cdef Member *member   # of an embedded log, in place of `state`
     cdef Log *log
     cdef Writer *writer
     cdef Threads io
@@ -162,6 +163,7 @@ cdef class Edge:
     cdef int peers, epoll, timer
     cdef bint started, writing, halted, scheduled, yields
     cdef bint watches_turns
+    cdef bint is_touched     # since the last turn of a member
     cdef uint64_t standing   # the replica's, after the last turn
     cdef uint64_t write_end, armed_us, turned_us
     cdef uint64_t quick_wakes  # the last rounds whose events came within WAIT_MS of the round before
@@ -182,8 +184,12 @@ cdef class Edge:
     def __init__(self, loop, replica, replicas, own, storage, position, fsync, hooks):
         self.loop = loop
         self.replica = replica
-        self.state = state_of(replica)
-        self.log = replica_log(self.state)
+        if hooks.after_member_turn is None:
+            self.state = state_of(replica)
+            self.log = replica_log(self.state)
+        else:
+            self.member = member_of(replica.member)
+            self.log = member_log(self.member)
         self.storage = storage
         self.hooks = hooks
         self.usual = None if hooks.context is None else UsualCalls(hooks.context.shortcuts())
@@ -371,12 +377,11 @@ cdef class Edge:
     def adopt_peer(self, sock, uint32_t peer, uint32_t channel, session=None):
         cdef Socket *link = &self.links[peer][channel]
         if link.file >= 0:
-            replica_peer_close(self.state, peer, channel)
-            close(sock_release(link))
+            edge_end_link(self, peer, channel)
         limit_unsent(sock, channel)
         self.peers = max(self.peers, <int>peer)   # a turn looks no further than the highest id that has connected
         sock_open(link, sock, session)
-        replica_peer_open(self.state, peer, channel)
+        self.replica.open_peer(peer, channel)
         if edge_add(
             self.epoll, link.file, <uint64_t>TAG_PEER << 32 | peer * CHANNELS + channel,
             EPOLLIN | EPOLLOUT | EPOLLRDHUP,
@@ -452,7 +457,8 @@ cdef class Edge:
         self.loop.remove_reader(self.epoll)
         edge_end_threads(self)
         await self._meta_writer.stop()
-        reason = await self.loop.run_in_executor(None, self._finish)
+        reason = await self.loop.run_in_executor(None, self._finish) if self.started else None
+        writer_close_all(self.writer)
         async with self._reads:
             pass  # the last read is done, so its files can be closed
         self._close_sockets()
@@ -528,6 +534,7 @@ cdef class Edge:
         return 0
 
     def touch(self):
+        self.is_touched = True
         if not self.scheduled and not self.halted:
             self.scheduled = True
             self.loop.call_soon(self._on_schedule)
@@ -558,10 +565,10 @@ cdef class Edge:
             self._fail(self._reason(error))
         self._report_closed()
         self._check_divergence()
-        if replica_has_parts(self.state):
+        if log_has_parts(self.log):
             self.hooks.on_parts(self.replica.drain_parts())
         self._start_reads()
-        if replica_wants_record(self.state):
+        if log_wants_record(self.log):
             self._meta_writer.poll()
         if again:
             self.touch()
@@ -583,7 +590,7 @@ cdef class Edge:
 
     cdef int _check_divergence(self) except -1:
         cdef uint64_t instance = 0
-        cdef uint32_t master = replica_log_divergence(self.state, &instance)
+        cdef uint32_t master = log_divergence(self.log, &instance)
         if master and not self.halted:
             self._halt()
             self.hooks.on_divergence(master, instance)
@@ -719,17 +726,30 @@ cdef int edge_rounds(Edge self, bint forced, bint *again) noexcept nogil:
             self.quick_wakes = self.quick_wakes + 1 if now < self.turned_us + 1000 * WAIT_MS else 0
         if until == 0:
             until = now + SECTION_US
-        replica_clock(self.state, now, edge_wall_ms())
-        error = edge_round(self, count, again)
+        edge_clock(self, now)
+        error = edge_round(self, count, again) if self.member == NULL else edge_member_round(self, count, again)
         if error or now >= until or self.yields:
             break
         # To wait here is a little cheaper than in the event loop. But a wait in vain adds a wake-up, which costs more.
         if self.quick_wakes < QUICK_WAKES_MIN and not again[0]:
             break
-        if replica_has_parts(self.state):   # the log buffers only a few snapshot frames
+        if log_has_parts(self.log):   # the log buffers only a few snapshot frames
             break
     profile_leave(&self.profiled)
     return error
+
+
+cdef inline void edge_clock(Edge self, uint64_t now) noexcept nogil:
+    if self.member == NULL:
+        replica_clock(self.state, now, edge_wall_ms())
+    else:
+        member_clock(self.member, now, edge_wall_ms())
+
+
+cdef inline void edge_wake_at(Edge self, uint64_t wakeup, uint64_t now) noexcept nogil:
+    if wakeup > now and wakeup < self.armed_us:
+        edge_arm(self.timer, wakeup)
+        self.armed_us = wakeup
 
 
 cdef int edge_round(Edge self, int count, bint *again) noexcept nogil:
@@ -781,9 +801,7 @@ cdef int edge_round(Edge self, int count, bint *again) noexcept nogil:
         more or self.queues[TO_READ].length > 0 or self.queues[TO_SEND].length > 0 or wakeup <= now
         or replica_has_calls(self.state) or replica_has_notices(self.state) or edge_has_messages(self)
     )
-    if wakeup > now and wakeup < self.armed_us:
-        edge_arm(self.timer, wakeup)
-        self.armed_us = wakeup
+    edge_wake_at(self, wakeup, now)
     return 0
 
 
@@ -920,7 +938,7 @@ cdef void edge_read_peer(Edge self, uint32_t peer, uint32_t channel) noexcept no
             self.profiled.recv_bytes += size
             taken += size
             # Sample the clock after the bytes arrived: a grant must never seem older than its frame.
-            replica_clock(self.state, edge_boot_us(), edge_wall_ms())
+            edge_clock(self, edge_boot_us())
             if not log_fed(self.log, peer, channel, size):
                 edge_close_peer(self, peer, channel, True)
                 return
@@ -986,12 +1004,19 @@ cdef void edge_send_peer(Edge self, uint32_t peer, uint32_t channel) noexcept no
 
 
 cdef void edge_close_peer(Edge self, uint32_t peer, uint32_t channel, bint refused) noexcept nogil:
-    replica_peer_close(self.state, peer, channel)
-    close(sock_release(&self.links[peer][channel]))
     with gil:
+        edge_end_link(self, peer, channel)
         self._lost.append((peer, channel, refused))
 
 
+cdef int edge_end_link(Edge self, uint32_t peer, uint32_t channel) except -1:
+    self.replica.close_peer(peer, channel)
+    edge_remove(self.epoll, self.links[peer][channel].file)   # closing does not, while a duplicate is open
+    close(sock_release(&self.links[peer][channel]))
+    return 0
+
+
+include "member.pxi"
 include "serve.pxi"
 include "lending.pxi"
 include "owners.pxi"

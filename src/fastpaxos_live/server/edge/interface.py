@@ -32,7 +32,7 @@ TCP_NOTSENT_LOWAT = 25  # of linux/tcp.h; a Python that was built with old heade
 EdgeFailed = Fatal
 
 
-def report(loop: asyncio.AbstractEventLoop, error: Exception) -> None:
+def report(loop: asyncio.AbstractEventLoop, error: BaseException) -> None:
     """Report an unexpected exception in an edge or its replica, which ends the process."""
     loop.call_exception_handler({"message": "the edge failed", "exception": error, "fatal": True})
 
@@ -65,6 +65,9 @@ class Hooks(NamedTuple):
     on_turn: Callable[[bool], bool] = lambda has_changed: False
     # A part of the log can't be read as it was written: (position, size). Returns False if that must end the replica.
     heals: Callable[[int, int], bool] = lambda position, size: False
+    # Only for an embedded log, whose `replica` has the attribute `member`. Gets the wall time after each turn that
+    # follows `touch`, or has brought values, messages or another master. Returns whether it wants the next turn, too.
+    after_member_turn: Callable[[int], bool] | None = None
 
 
 class Edge(LogWriter, Protocol):

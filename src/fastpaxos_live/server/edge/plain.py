@@ -44,7 +44,7 @@ def guarded(work: Callable[..., Any]) -> Callable[..., Any]:
     def call(self: Any, *arguments: Any) -> Any:
         try:
             return work(self, *arguments)
-        except Exception as error:
+        except BaseException as error:  # also the SystemExit of a program that embeds the log
             edge: Edge = self if isinstance(self, Edge) else self.edge
             edge.halted = True
             report(edge.loop, error)
@@ -237,6 +237,8 @@ class Edge:
         self.replica.turn(boot_us(), wall_ms())
         if not self._is_healthy():
             return
+        if self.hooks.after_member_turn is not None:
+            self.hooks.after_member_turn(wall_ms())
         for conn, what in self.replica.drain_complaints():
             self.hooks.on_complaint(conn, what)
         self.disk.start_write()

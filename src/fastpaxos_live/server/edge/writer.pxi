@@ -755,8 +755,8 @@ cdef int writer_stop(Writer *w) noexcept nogil:
     return w.error
 
 
-cdef void writer_free(Writer *w) noexcept nogil:
-    # Free a writer whose thread has ended, or was never started.
+cdef void writer_close_all(Writer *w) noexcept nogil:
+    # Close the files of a writer whose thread has ended, or was never started.
     cdef int i
     cdef int[8] files = [
         w.files[0].file, w.files[1].file, w.made.file, w.preparing, w.spare, w.directory, w.event, w.mark.file
@@ -764,6 +764,11 @@ cdef void writer_free(Writer *w) noexcept nogil:
     for i in range(8):
         if files[i] >= 0:
             close(files[i])
+    w.files[0].file = w.files[1].file = w.made.file = w.preparing = w.spare = w.directory = w.event = w.mark.file = -1
+
+
+cdef void writer_free(Writer *w) noexcept nogil:
+    writer_close_all(w)
     pthread_cond_destroy(&w.idle)
     pthread_cond_destroy(&w.syncer.idle)
     pthread_mutex_destroy(&w.lock)

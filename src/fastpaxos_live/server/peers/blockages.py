@@ -12,14 +12,11 @@ from collections import Counter
 from collections.abc import Awaitable, Callable
 from contextlib import suppress
 
-import structlog
-
 from ...peers.tokens import TOKEN_BYTES, message_of
+from ..loggers import log
 from ..sockets import Endpoint
 from .liveness import Liveness
 from .losses import POLL_S, TIMEOUTS_MIN, counts_of
-
-log = structlog.get_logger()
 
 LOST_PROBES = 2  # in a row, after which a link counts as blocked
 HALF_OPEN_POLLS = 5  # likewise, at which heartbeats have come while the other channel had no connection

@@ -7,17 +7,14 @@ import time
 from contextlib import ExitStack
 from secrets import token_bytes
 
-import structlog
-
 from ...config.cell import CellConfig, ReplicaConfig
 from ...interfaces import Status
 from ...peers.handshake import NONCE_BYTES, Handshake, Hello, Refused
 from ...text import Address
 from ...text.tls import tls_reason
+from ..loggers import log
 from ..tls.certificates import Certificates
 from .links import HANDSHAKE_S
-
-log = structlog.get_logger()
 
 PROGRESS_S = 2.0  # between two lines about a learner that catches up
 

@@ -25,21 +25,18 @@ from random import random
 from secrets import token_bytes
 from typing import Any
 
-import structlog
-
 from ...host.roster import Roster
 from ...peers.handshake import CHANNELS, NONCE_BYTES, Greeter, Handshake, Hello, Inquiry, Refused
 from ...peers.notes import Forgotten
 from ...peers.tokens import MESSAGE_BYTES, token_in
 from ...text import InputError, parse_address
+from ..loggers import log
 from ..sockets import Binding, Endpoint, Listener, address_text, error_text, tune
 from ..tls.certificates import Certificates
 from ..tls.peers import PeerHandshakes, check_name
 from ..tls.stream import Stream, TlsError, Unanswered
 from .liveness import Liveness
 from .resolver import Resolver
-
-log = structlog.get_logger()
 
 HANDSHAKE_S = 2.0  # at one address, with the connection; the look-up of a name is not part of it
 GREETINGS_MAX = 64  # incoming connections that may be in a handshake at a time

@@ -9,11 +9,8 @@ import asyncio
 from contextlib import suppress
 from threading import Thread
 
-import structlog
-
+from ..loggers import current_logger
 from ..sockets import Endpoint, error_text, is_ip_address, resolve
-
-log = structlog.get_logger()
 
 REFRESH_S = 0.5  # from the end of one look-up to the next, at least; a peer that is down is dialled far more often
 SLOW_S = 2.0  # a longer look-up is logged
@@ -24,6 +21,7 @@ class Resolver:
 
     def __init__(self, loop: asyncio.AbstractEventLoop, address: tuple[str, int]) -> None:
         self._loop = loop
+        self._log = current_logger()
         self._host, self._port = address
         self._endpoints: list[Endpoint] = []  # of the last look-up that succeeded; the one that worked last is first
         self._error = ""  # why the last look-up failed
@@ -77,11 +75,12 @@ class Resolver:
             preferred = self._endpoints[:1]
             self._endpoints = sorted(found, key=lambda each: each not in preferred)
         elif self._endpoints and reason != self._error:
-            log.warning("can't resolve a host name, using its last known addresses", host=self._host, reason=reason)
+            self._log.warning(
+                "can't resolve a host name, using its last known addresses", host=self._host, reason=reason)
         self._error = reason
         self._next_at = self._loop.time() + REFRESH_S
         self._idle.set()
 
     def _report_slow(self) -> None:
         self._was_slow = True
-        log.warning("DNS look-up is slow: check the name servers in /etc/resolv.conf", host=self._host)
+        self._log.warning("DNS look-up is slow: check the name servers in /etc/resolv.conf", host=self._host)

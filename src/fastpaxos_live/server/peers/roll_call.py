@@ -5,8 +5,6 @@ from collections.abc import Callable
 from contextlib import closing
 from typing import cast
 
-import structlog
-
 from ...config.cell import CellConfig, cell_terms
 from ...disk.datadir import DataDirError, has_entries, read_meta
 from ...disk.files import LostState
@@ -16,11 +14,10 @@ from ...peers.lineage import is_recovered
 from ...peers.roll_call import RollCall
 from ...spec.levels import LEVEL_MIN
 from ..files import ReadOnlyDirectory
+from ..loggers import log
 from ..sockets import Binding
 from ..tls.certificates import Certificates
 from .links import HANDSHAKE_S, INQUIRE_MAX_S, Links
-
-log = structlog.get_logger()
 
 POLL_S = 0.02
 ANSWER_S = INQUIRE_MAX_S + HANDSHAKE_S  # within which a member that runs has answered, also with an older release

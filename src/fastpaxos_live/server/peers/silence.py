@@ -10,14 +10,11 @@ import time
 from collections.abc import Callable
 from typing import NamedTuple
 
-import structlog
-
 from ...config.settings import Lease
 from ...interfaces import ReplicaDriver
 from ...service.peers import PROBE
 from ...spec.formats import CLIENT_CONTROL
-
-log = structlog.get_logger()
+from ..loggers import log
 
 MISSED_BEATS = 2  # before the first probe
 _TCP_INFO = struct.Struct("=24xI28xI")  # of `struct tcp_info`: tcpi_unacked, tcpi_last_ack_recv

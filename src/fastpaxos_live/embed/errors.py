@@ -1,0 +1,20 @@
+"""Why a future of the embedded log has no result."""
+
+
+class Busy(Exception):
+    """Too much waits here already, so no more is taken."""
+
+
+class Ended(Exception):
+    """The log ended before the value came out of it. The value may be in the log, may still enter it, or never will."""
+
+
+class Fenced(Exception):
+    """The log had another epoch than the value asked for. No member applies the value."""
+
+
+class Skipped(Exception):
+    """A snapshot has replaced the value at this member, so `on_value` has not run here, and there is no result.
+
+    The value has taken effect, unless it had an `epoch`: then the state must tell.
+    """

@@ -1,0 +1,153 @@
+"""One run of a program on the log: its submissions, its values, its barriers, and what it knows of the master."""
+
+from collections.abc import Callable
+from typing import NamedTuple
+
+from ..disk.progress import SESSION_BITS, TICKET_BITS
+from ..host.member_changes import Refused
+from ..interfaces import LogMember
+from ..spec.levels import LEVEL_BUNDLES, LEVEL_MAX
+from ._values import ENTRY_BYTES_MAX, Intake, now_ns
+from .barriers import Barriers
+from .delivery import Delivery
+from .messages import ABOUT_MEMBERS, ANSWER, HEAD, QUESTION
+from .submissions import Submissions
+
+SLICE_NS = 10_000_000  # of a turn, for `on_value`
+RAISE_MS = 1000  # that a master has to raise the level, before what needs that is refused
+
+
+class Reign(NamedTuple):
+    """A mastership, as far as a member knows."""
+
+    master: int  # 0: there is none that it can reach
+    epoch: int  # of that master, or else of the last one; see `Progress.token`
+
+
+def _too_low() -> Refused:
+    return Refused(
+        f"barriers and epochs need level {LEVEL_BUNDLES}: run this release at all members, with finish_upgrade=True"
+    )
+
+
+class Session:
+    """Drives a member for a program. It has no I/O, and only its intakes may be used by other threads."""
+
+    def __init__(
+        self,
+        cell_id: int,
+        id: int,
+        on_value: Callable[[int, bytes], object],
+        *,
+        wake: Callable[[], object],
+        on_reign: Callable[[Reign], None],
+        check: Callable[[], None],
+        finishes_upgrade: bool = False,
+    ) -> None:
+        """Begin without a member; `restart` names one.
+
+        `id` is a random number of SESSION_BITS bits. No other run on any member may have the same, not even on one that
+        lost its directory: its values must never pass for this one's. `wake` asks for a turn, from any thread. `check`
+        raises if the program must get nothing from this log.
+        """
+        self.values, self.waiting_barriers = Intake(wake), Intake(wake)
+        self.submissions = Submissions(cell_id, id, self.values)
+        self.delivery = Delivery(id, self.submissions, on_value, check)
+        self.barriers = Barriers(id, self.waiting_barriers, self.delivery, check)
+        self.reign = Reign(0, 0)
+        self.level = 0
+        self.slice_ns = SLICE_NS
+        self.on_members: Callable[[int, int, bytes], None] = lambda peer, number, data: None
+        self._wake = wake
+        self._on_reign = on_reign
+        self._finishes_upgrade = finishes_upgrade
+        self._reign_ms = 0  # when it began
+
+    def restart(self, member: LogMember, me: int) -> None:
+        """Go on with this member, which has the id `me`. Its log comes out from the beginning."""
+        self._note(Reign(0, self.reign.epoch), 0)
+        self.member, self.me, self.level = member, me, 0
+        self._is_held = False
+        self.delivery.restart(member)
+        self.submissions.restart(member, me, self.delivery.progress)
+        self.barriers.restart(member, me)
+
+    def peer_opened(self, peer: int) -> None:
+        """Send again what may have been lost with the last connection to this peer."""
+        self.submissions.peer_opened(peer)
+        self.barriers.peer_opened(peer)
+
+    def go_on(self, wall_ms: int) -> bool:
+        """Do all that a turn of the member has made possible. Return whether to call this after the next one anyway."""
+        member, values, barriers = self.member, self.values, self.waiting_barriers
+        values.is_awake = barriers.is_awake = True  # what callbacks submit is taken below
+        master = member.master()
+        if self.reign.master not in (0, master):
+            self._note(Reign(0, self.reign.epoch), wall_ms)
+        is_behind = self.delivery.go_on(now_ns() + self.slice_ns)
+        if is_behind != self._is_held:
+            member.hold_entries(is_behind)
+            self._is_held = is_behind
+        for peer, data in member.drain_heard():
+            self._hear(peer, data)
+        if is_behind:
+            self._wake()
+        elif master:
+            self._follow(master, wall_ms)
+        refuse, waits = None, False
+        if self.level < LEVEL_MAX:
+            waits = self._watch_level(master)
+            is_settled = self.reign.master and not 0 <= wall_ms - self._reign_ms < RAISE_MS and member.is_caught_up()
+            refuse = _too_low if is_settled and self.level < LEVEL_BUNDLES else None
+        barriers.is_awake = False
+        if refuse is not None:
+            self.barriers.refuse(refuse)
+        elif self.level >= LEVEL_BUNDLES and not self.barriers.is_idle():
+            waits |= self.barriers.go_on(master)
+        values.is_awake = False
+        if not is_behind:  # so a master takes no more than its program can apply
+            waits |= self.submissions.go_on(master, self.level, wall_ms, refuse)
+        if master == self.me and max(self.delivery.awaited, self.barriers.awaited) > self.submissions.told:
+            self.submissions.told = member.chosen()
+            member.tell_commit()
+        return waits
+
+    def close(self) -> None:
+        """End all futures, and all later ones."""
+        for part in self.delivery, self.submissions, self.values, self.barriers, self.waiting_barriers:
+            part.close()
+        self._note(Reign(0, self.reign.epoch), 0)
+
+    def _hear(self, peer: int, data: bytes) -> None:
+        if not HEAD.size <= len(data) <= HEAD.size + ENTRY_BYTES_MAX:
+            return  # no member sends that
+        first, session, ticket = HEAD.unpack_from(data)
+        body = data[HEAD.size :]
+        if not session >> SESSION_BITS and not ticket >> TICKET_BITS:
+            self.submissions.hear(first, session, ticket, body)
+        elif session == QUESTION:
+            self.barriers.hear_question(peer, first, ticket)
+        elif session == ANSWER:
+            self.barriers.hear_answer(first, ticket, int.from_bytes(body, "little"))
+        elif session == ABOUT_MEMBERS:
+            self.on_members(peer, ticket, body)
+
+    def _follow(self, master: int, wall_ms: int) -> None:
+        # A member hears of a master before the entry of its epoch, and a replay passes old epochs again.
+        progress = self.delivery.progress
+        if master == progress.opened >> 16 & 0xFF and (epoch := progress.token) >= self.reign.epoch:
+            self._note(Reign(master, epoch), wall_ms)
+
+    def _note(self, reign: Reign, wall_ms: int) -> None:
+        if reign != self.reign:
+            self.reign, self._reign_ms = reign, wall_ms
+            self._on_reign(reign)
+
+    def _watch_level(self, master: int) -> bool:
+        # Returns whether something waits for a higher level.
+        levels = self.member.levels()
+        self.level = levels.current
+        if self._finishes_upgrade and master == self.me and levels.current < levels.supported:
+            self.member.raise_level()
+            return True
+        return bool(self.values or self.waiting_barriers)
