@@ -97,8 +97,9 @@ def docs(
     if found := [file for file, line in zip(files, lines, strict=True) if line[0] not in lacking]:
         try:
             tables(found, pictures, marked, allow_busy, allow_partial)
-            if not failed and all(line.split() in lines for line in docs_run.OF_MANUAL):
-                shown = [file for file, line in zip(found, lines, strict=True) if " ".join(line) in docs_run.OF_MANUAL]
+            of_manual = docs_run.chosen([docs_run.MANUAL])
+            if not failed and all(line in lines for line in of_manual):
+                shown = [file for file, line in zip(found, lines, strict=True) if line in of_manual]
                 results.keep(report_run.read(shown), pictures / markdown.KEPT)
         except typer.Exit:
             print(f"bench: `tables {out}/* --out {pictures} --into PAGE` uses these results", file=sys.stderr)

@@ -37,7 +37,7 @@ _PICTURES = {  # below these tables
 }
 # The figures of these are also in a picture.
 _PICTURED = ("outage", "throughput", "sweep", "advice", "table1", "sentinels")
-_RATES = ("others", "throughput")  # the tables of `peers` that the manual also has for an emulated cloud
+_RATES = ("others", "throughput")  # the tables of `peers` that the manual also has for its further runs
 _BUSY = re.compile(r"^\*While this was measured, (.*)\.\*$", re.M)  # as `_marked` writes it
 _MAIN_PARTS = ("XXH3", "log append", "batch seal", "acceptor")  # of `hotpath`, for the manual
 _NAMED_MAX = 3  # rows or columns in a message
@@ -85,9 +85,10 @@ def _complete(paths: Sequence[Path]) -> list[Result]:
 
 def _all_tables(runs: Sequence[Result]) -> dict[str, str]:
     cloud = next(filter(_is_cloud, reversed(runs)), None)
+    log = _newest(runs, "peers", _is_of_log)
     # The other tables describe the real hardware, but waits in commits are always measured on emulated one.
-    runs = [run for run in runs if not emulation(run) or run["kind"] == "commits"]
-    tables = _tables(runs) | _ratios(runs, cloud) | _front(runs) | (_cloud(cloud) if cloud else {})
+    runs = [run for run in runs if (not emulation(run) or run["kind"] == "commits") and not _is_of_log(run)]
+    tables = _tables(runs) | _ratios(runs, cloud) | _front(runs) | _rates("cloud", cloud) | _rates("log", log)
     return {name: front.steady(text) for name, text in tables.items()}
 
 
@@ -228,9 +229,17 @@ def _is_cloud(run: Result) -> bool:
     return run["kind"] == "peers" and emulated == (headlines.CLOUD_SYNC_MS, headlines.CLOUD_DELAY_MS)
 
 
-def _cloud(run: Result) -> dict[str, str]:
+def _is_of_log(run: Result) -> bool:
+    """Return whether this is a run of `peers` for the embedded log, without the servers of the other tables."""
+    return run["kind"] == "peers" and "embedded log" in run["settings"]["guarantees"] and not _has_rivals(run)
+
+
+def _rates(name: str, run: Result | None) -> dict[str, str]:
+    """Return the rates of a further run of `peers`, as one table with this name."""
+    if run is None:
+        return {}
     rates = [part for part in parts_of(run) if isinstance(part, Table) and part.rows and part.name in _RATES]
-    return _marked([run], {"cloud": "\n\n".join(map(_titled, rates))}) if rates else {}
+    return _marked([run], {name: "\n\n".join(map(_titled, rates))}) if rates else {}
 
 
 def _advice(advice: Table) -> str:

@@ -1,5 +1,6 @@
 """`python -m bench docs`: the commands whose results the documentation shows, with their options."""
 
+import shlex
 from collections.abc import Callable, Sequence
 
 from rich.console import Console
@@ -11,6 +12,7 @@ _SETS = "SET:1x1:5,SET:50x1,SET:50x16"
 OF_MANUAL = (
     f"{_PEERS} --load {_SETS},GET:50x1,GET:50x16,SET:16x1:64K,HSET:50x1,ZADD:50x16,scripts,bullmq",
     f"{_PEERS} --sync {CLOUD_SYNC_MS}ms --delay {CLOUD_DELAY_MS}ms --load {_SETS}",
+    'peers --beside "embedded log" --beside pysyncobj --load log',
     "sweep --quick", "failover --times 10 --beside valkey", "outage",
     *(f"failover --times 3 --fault {fault}" for fault in ("stop", "cut", "hang", "transfer")),
     "latency --commits", "commands --saturated --cores 16", "recovery", "table1 --no-snapshots --seconds 3",
@@ -40,11 +42,11 @@ def chosen(only: Sequence[str]) -> list[list[str]]:
     A name is that of a command, the kind of a result, MANUAL or ALL. Commas separate names.
     """
     only = [name.strip() for text in only for name in text.split(",")]
-    lines = [line.split() for line in ((*COMMANDS, *ON_REQUEST) if only else COMMANDS)]
+    lines = [shlex.split(line) for line in ((*COMMANDS, *ON_REQUEST) if only else COMMANDS)]
     names = dict.fromkeys([*(line[0] for line in lines), *_KINDS.values(), MANUAL, ALL])
     if unknown := [name for name in only if name not in names]:
         raise ValueError(f"{unknown[0]!r}: expected one of {', '.join(names)}")
-    shown = [line.split() for line in OF_MANUAL if MANUAL in only]
+    shown = [shlex.split(line) for line in OF_MANUAL if MANUAL in only]
     return [line for line in lines if not only or line in shown or {line[0], kind_of(line), ALL} & {*only}]
 
 

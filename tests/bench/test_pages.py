@@ -2,6 +2,7 @@
 
 import io
 import re
+import shlex
 
 import pytest
 import typer
@@ -123,7 +124,7 @@ def test_docs_finds_the_result_of_a_command_whose_option_chooses_the_kind():
 
 
 def test_docs_can_run_only_what_the_manual_shows():
-    assert [" ".join(line) for line in docs.chosen([])] == [*docs.COMMANDS]
+    assert docs.chosen([]) == [*map(shlex.split, docs.COMMANDS)]
     further = {"latency", "commands", "past", "move", "stages"}
     assert further <= {*kinds_of()} and not further & {*kinds_of("manual")} and "peers" in kinds_of("manual")
     assert kinds_of("stages,saturation") == ["saturation", "stages"]

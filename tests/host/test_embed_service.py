@@ -59,7 +59,8 @@ def test_a_service_learns_of_masters_and_reads_what_others_have_written(start, c
         assert len(states[reader]) == number
     first = master_of(logs.values()).status()
     stop(logs.pop(first.master))
-    assert heard[first.master][-2:] == [first, Status(None, False, first.epoch)]
+    *_, last = since = heard[first.master][heard[first.master].index(first) + 1 :]  # it may hear of its successor
+    assert last.master is None and not any(status.is_master for status in since)
     second = master_of(logs.values()).status()
     for name, log in logs.items():
         assert isinstance(log.execute(b"late", epoch=first.epoch).exception(WAIT_S), Fenced)
