@@ -2,7 +2,7 @@
 
     .venv/bin/python examples/locks.py a        # and b, and c
 
-Clients send lines to any of the ports 7311 to 7313: `take LOCK OWNER SECONDS`, `free LOCK OWNER`, or `who LOCK`.
+Clients send lines to any of the ports 7311 to 7313: `take LOCK OWNER SECONDS`, `free LOCK TOKEN`, or `who LOCK`.
 """
 
 import argparse
@@ -21,7 +21,7 @@ NAMES = ("a", "b", "c")
 CELL = 0x10C5
 SNAPSHOT_VALUES = 1000  # between two snapshots, which let the log drop old values
 PATIENCE_S = 5  # for a majority
-USAGE = "error: expected take LOCK OWNER SECONDS, free LOCK OWNER, or who LOCK"
+USAGE = "error: expected take LOCK OWNER SECONDS, free LOCK TOKEN, or who LOCK"
 
 
 class Lock(NamedTuple):
@@ -47,7 +47,9 @@ class Locks:
                     return f"held by {lock.owner}"
                 self.held[name] = lock._replace(ticks=seconds + 1)  # the first tick may come at once
                 return f"token {lock.token}"
-            case ["free", name, owner] if name in self.held and self.held[name].owner == owner:
+            case ["free", name, token]:  # by token, so that a copy that comes late can't end the owner's next turn
+                if name not in self.held or str(self.held[name].token) != token:
+                    return "not held with this token"
                 del self.held[name]
             case ["tick"]:
                 aged = {name: lock._replace(ticks=lock.ticks - 1) for name, lock in self.held.items()}
@@ -111,7 +113,7 @@ class Service:
     async def serve(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         """Answer the lines of one client, until it leaves or sends one that is too long."""
         with closing(writer), suppress(ConnectionError, ValueError, asyncio.CancelledError):
-            while line := await reader.readline():
+            while (line := await reader.readline()).endswith(b"\n"):  # else it may be cut short
                 try:
                     reply = await asyncio.wait_for(self.answer(line.decode(errors="replace").split()), PATIENCE_S)
                 except (TimeoutError, embed.Busy, embed.Ended, embed.Skipped):

@@ -76,6 +76,9 @@ def test_three_processes_agree(members):
     assert members.insist("c", "who x") == f"held by ann, {token}"
     for line in "take x", "take x ann soon", "", "who \N{SNOWMAN} x":
         assert members.ask("a", line).startswith("error: expected")
+    first = members.insist("a", "take z ann 600").split()[1]
+    assert members.ask("a", f"free z {first}") == "ok" and members.ask("a", "take z ann 600").startswith("token")
+    assert members.ask("b", f"free z {first}") == "not held with this token"
     members.ask("b", *["free y nobody"] * 1100)
     wait_until(lambda: all("snapshot taken" in members.logged(name) for name in NAMES), "snapshots")
     for name in NAMES:

@@ -12,6 +12,7 @@ import structlog
 from tests.host.test_embed_snapshots import addresses, held
 
 from fastpaxos_live.embed import DataDirError, Fenced, Log, Status
+from fastpaxos_live.embed._values import Intake
 from fastpaxos_live.testing import WAIT_S, wait_until
 
 
@@ -142,3 +143,38 @@ def test_a_burst_for_a_slow_program_deposes_no_master(start):
     before = master_of(logs).status()
     assert not wait([log.submit(b"value") for log in logs for _ in range(1500)], WAIT_S).not_done
     assert master_of(logs).status() == before
+
+
+def test_a_callback_that_waits_for_the_log_gets_an_error_which_run_raises(start):
+    logs = []
+
+    def on_master(status):
+        if status.master is None:
+            raise KeyError("a second error")
+        wait_until(lambda: logs, "the log")[0].barrier().result()
+
+    logs.append(start(addresses("a"), "a", new=True, on_master=on_master))
+    with pytest.raises(RuntimeError, match="a callback can't wait"):
+        logs[0].ended.result(WAIT_S)
+
+
+def test_a_value_after_an_interrupted_one_wakes_the_member():
+    wakes = []
+
+    def wake():
+        wakes.append(None)
+        if len(wakes) == 1:
+            raise KeyboardInterrupt
+
+    intake = Intake(wake)
+    with pytest.raises(KeyboardInterrupt):
+        intake.add(b"first")
+    intake.add(b"second")
+    assert len(wakes) == 2
+
+
+def test_cancelled_values_leave_room_for_others():
+    intake, value = Intake(lambda: None), bytes(8 << 20)
+    assert all(intake.add(value).cancel() for _ in range(20))
+    last = intake.add(b"last")
+    assert intake.join(True, None) == (b"last", False, [last])

@@ -152,6 +152,10 @@ class Progress:
         """Return the session of the last submission that came out."""
         return next(reversed(self._tickets), None)
 
+    def master(self) -> int:
+        """Return the id of the replica that has opened the last epoch; it is a part of its number."""
+        return self.opened >> 16 & 0xFF
+
     def now(self, rest: bytes = b"") -> Moment:
         """Return the present moment, at which the program lacks these values of the last entry."""
         handle = Handle(

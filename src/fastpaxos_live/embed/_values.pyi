@@ -26,6 +26,7 @@ class Intake:
     """The requests that the program has made, until the member takes them. Any thread may add one."""
 
     is_awake: bool  # the member will look again by itself, so `add` need not wake it
+    thread: int | None  # the id of the thread that ends its futures, and so must not wait for them
 
     def __init__(self, wake: Callable[[], object]) -> None: ...
     def __len__(self) -> int: ...

@@ -8,7 +8,7 @@ import logging
 from asyncio import wrap_future
 from collections import deque
 from concurrent.futures import Future, _base as states
-from threading import Condition
+from threading import Condition, get_ident
 
 cimport cython
 from cpython.bytes cimport PyBytes_AS_STRING, PyBytes_FromStringAndSize
@@ -85,10 +85,27 @@ cdef class Request:
     def result(self, timeout=None):
         if self._state is FINISHED and self._exception is None:
             return self._result
+        self.check_wait(timeout)
         return Future.result(self, timeout)
 
     def exception(self, timeout=None):
-        return self._exception if self._state is FINISHED else Future.exception(self, timeout)
+        if self._state is FINISHED:
+            return self._exception
+        self.check_wait(timeout)
+        return Future.exception(self, timeout)
+
+    cdef int check_wait(self, timeout) except -1:
+        if self.intake is not None and self.intake.thread == get_ident() and timeout != 0 and not self.done():
+            raise RuntimeError("a callback can't wait for the log, whose thread it holds up: use add_done_callback")
+        return 0
+
+    def cancel(self):
+        if not Future.cancel(self):
+            return False
+        if self.intake is not None:   # it keeps its place in the queue, but not its value
+            self.intake.bytes -= self.cost - value_cost
+            self.cost, self.value = value_cost, b""
+        return True
 
     def add_done_callback(self, fn):
         cdef list first = [fn]
@@ -160,6 +177,7 @@ cdef object result_type = Result
 @cython.final
 cdef class Intake:
     cdef public bint is_awake
+    cdef public object thread
     cdef object waiting, wake
     cdef Py_ssize_t bytes
     cdef bint is_closed
@@ -172,6 +190,7 @@ cdef class Intake:
 
     def add(self, value, bint wants_reply=False, epoch=None):
         cdef Request one = Request.__new__(result_type)
+        cdef bint is_too_long
         if not isinstance(value, (bytes, bytearray, memoryview)):
             raise TypeError(f"a value is bytes, not {type(value).__name__}")
         if epoch is not None:
@@ -180,12 +199,13 @@ cdef class Intake:
             if not 0 <= epoch < 1 << 64:
                 raise ValueError(f"{epoch} is no epoch")
             one.epoch, one.has_epoch = epoch, True
-        one.value = value if type(value) is bytes else bytes(value)   # a copy, if it can change
+        is_too_long = (value.nbytes if type(value) is memoryview else len(value)) > value_max
+        one.value = b"" if is_too_long else value if type(value) is bytes else bytes(value)   # a copy, if it can change
         one.wants_reply, one.cost = wants_reply, len(one.value) + value_cost
         append = self.waiting.append
         if self.is_closed:
             error = Ended()
-        elif len(one.value) > value_max:
+        elif is_too_long or len(one.value) > value_max:
             error = ValueError(f"a value has at most {value_max} bytes")
         elif self.bytes + one.cost > waiting_max:
             error = Busy(f"{waiting_max} bytes wait already")
@@ -195,7 +215,11 @@ cdef class Intake:
             append(one)
             if not self.is_awake:
                 self.is_awake = True
-                self.wake()
+                try:
+                    self.wake()
+                except BaseException:   # such as KeyboardInterrupt; the next value must try again
+                    self.is_awake = False
+                    raise
             return one
         one.value = None
         one.end(None, error)

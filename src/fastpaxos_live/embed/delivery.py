@@ -67,7 +67,7 @@ class Delivery:
         return self._snapshot is None and instance <= self.progress.instance - bool(self._values.left)
 
     def number(self) -> int:
-        """Return how far the program has come, on the scale of its values."""
+        """Return the instance number that the program has reached, as `on_value` counts them."""
         progress = self._given or self.progress
         return progress.instance + progress.extra - self._values.left
 

@@ -273,6 +273,7 @@ class Log:
             if self._running:
                 raise RuntimeError("this member runs already, or has ended; another Log can take its place")
             self._running = True
+        self._session.values.thread = self._session.waiting_barriers.thread = get_ident()
         try:
             uvloop.run(self._run())
         except (Removed, *REFUSALS) as error:
@@ -454,8 +455,10 @@ class Log:
             self._logger.info(event, master=name, epoch=reign.epoch)
         elif not self._over:
             self._logger.info("master lost", master=before.master)
-        if self._on_master is not None:
-            self._on_master(self._status)
+        if (on_master := self._on_master) is not None:
+            self._on_master = None  # if it raises, a last call must not replace that error
+            on_master(self._status)
+            self._on_master = on_master
 
     def _own_address(self) -> tuple[str, int]:
         # The log's, unless it is another machine's: a member that was moved while it was down knows only the old one.

@@ -135,7 +135,7 @@ class Session:
     def _follow(self, master: int, wall_ms: int) -> None:
         # A member hears of a master before the entry of its epoch, and a replay passes old epochs again.
         progress = self.delivery.progress
-        if master == progress.opened >> 16 & 0xFF and (epoch := progress.token) >= self.reign.epoch:
+        if master == progress.master() and (epoch := progress.token) >= self.reign.epoch:
             self._note(Reign(master, epoch), wall_ms)
 
     def _note(self, reign: Reign, wall_ms: int) -> None:

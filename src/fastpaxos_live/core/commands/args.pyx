@@ -123,7 +123,7 @@ cdef bint db_check_words(const char *op) noexcept nogil:
 cdef inline void db_begin_words(DbCall *call) noexcept nogil:
     cdef Item item
     db_item(call.items, &item)
-    call.words = xx_u32(item.value) if item.value_size else 0
+    call.words = xx_u32(item.value) if item.value_size >= 4 else 0   # the bounds also ask operations without words
     call.ends = item.value + 4
     call.key_index, call.key_at, call.randoms, call.afforded, call.cost = 0, call.items, 0, 0, 0
     call.skipped = 0

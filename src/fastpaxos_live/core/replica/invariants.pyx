@@ -63,6 +63,8 @@ cdef uint64_t check_clients(Clients *clients, uint32_t peer) noexcept nogil:
 
 cdef bint check_is_parked(const Client *c) noexcept nogil:
     # Whether that for which the request waits will wake it.
+    if c.sending == SENDING_HELD:   # the end of the hold does
+        return True
     if c.request.waits == WAITS_KEY:
         return c.waiter != NULL and c.waiter.state == WAITER_PARKED
     return c.request.waits == WAITS_UNPAUSE or (c.request.waits != WAITS_REPLIES and c.listed & IN_WAITING != 0)
