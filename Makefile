@@ -1,4 +1,4 @@
-# Each target builds .venv if necessary, with Debian's python3, python3-venv, python3-dev, make and gcc.
+# Each target builds .venv if necessary, with Python 3.14 or newer and its headers, make and gcc.
 # Stamp files avoid repeated work.
 
 PYTHON ?= python3
@@ -39,6 +39,7 @@ run:
 	$(BIN)/fastpaxos-live up $(ARGS)
 
 $(VENV)/compiler: pyproject.toml
+	@$(PYTHON) -c 'import sys; sys.exit("this needs Python 3.14 or newer: name one, as in make PYTHON=python3.15" if sys.version_info < (3, 14) else 0)'
 	@echo "installing Cython in $(VENV); a first build takes some minutes"
 	@$(PYTHON) -m venv $(VENV)
 	@$(call install,p["build-system"]["requires"])
@@ -200,7 +201,7 @@ docs: build
 site: $(VENV)/site
 	NO_MKDOCS_2_WARNING=1 $(BIN)/mkdocs build $(ARGS)
 
-# Build manylinux wheels in dist/, for each Python on PATH or for PYTHONS="python3.12 python3.14", and try each.
+# Build manylinux wheels in dist/, for each Python on PATH or for PYTHONS="python3.14 python3.15", and try each.
 wheels: $(VENV)/wheels
 	$(BIN)/python tools/wheels.py $(PYTHONS) $(ARGS)
 

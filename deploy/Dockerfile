@@ -2,7 +2,7 @@
 # From the root of a checkout: docker build -f deploy/Dockerfile -t fastpaxos-live:0.8.0 .
 # A wheel must be for the Python of both FROM lines, and must need no newer C library than their Debian has.
 
-FROM docker.io/library/python:3.11-bookworm AS build
+FROM docker.io/library/python:3.15-bookworm AS build
 WORKDIR /source
 COPY . .
 RUN python -m venv /opt/fastpaxos
@@ -14,7 +14,7 @@ RUN if [ -f setup.py ]; then /opt/fastpaxos/bin/pip wheel --no-cache-dir --no-de
 # The extra lets `archive` and `restore` use buckets.
 RUN /opt/fastpaxos/bin/pip install --no-cache-dir "$(echo dist/*.whl)[archive]"
 
-FROM docker.io/library/python:3.11-slim-bookworm
+FROM docker.io/library/python:3.15-slim-bookworm
 COPY --from=build /opt/fastpaxos /opt/fastpaxos
 # A new named volume gets the owner and the mode of the directory on which it is mounted.
 RUN useradd --uid 10001 --user-group --home-dir /var/lib/fastpaxos --shell /usr/sbin/nologin fastpaxos \

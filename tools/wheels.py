@@ -15,7 +15,7 @@ from pathlib import Path
 from tempfile import TemporaryDirectory
 
 ROOT = Path(__file__).resolve().parent.parent
-OLDEST = (3, 11)
+OLDEST = (3, 14)
 # Prints the version of an interpreter for which the extensions are written: CPython with a GIL.
 PROBE = """import sys, sysconfig
 if sys.implementation.name == "cpython" and not sysconfig.get_config_var("Py_GIL_DISABLED"):
@@ -47,9 +47,9 @@ def choose(named: Sequence[str]) -> dict[Version, str]:
         if version := version_of(python):  # PATH may have old ones, and shims of pyenv that lead nowhere
             chosen.setdefault(version, python)
         elif named:
-            sys.exit(f"wheels: {python} is no CPython 3.11 or newer with a GIL")
+            sys.exit(f"wheels: {python} is no CPython 3.14 or newer with a GIL")
     if not chosen:
-        sys.exit("wheels: PATH has no CPython 3.11 or newer; name one with PYTHONS=")
+        sys.exit("wheels: PATH has no CPython 3.14 or newer; name one with PYTHONS=")
     return dict(sorted(chosen.items()))
 
 

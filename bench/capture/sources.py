@@ -166,7 +166,7 @@ class _Listener:
         self._least_delay_s = inf  # of any line; the clocks of two machines differ by about that
 
     @contextmanager
-    def interruptible(self) -> Iterator["_Listener"]:
+    def interruptible(self) -> Iterator[_Listener]:
         """Let Ctrl-C end the listening, and disconnect before Ctrl-Z stops the process."""
 
         def suspend(*_: object) -> None:
@@ -227,7 +227,7 @@ class _Listener:
             if data := self._sock.recv(PIECE_BYTES):
                 self.received_bytes += len(data)
                 return data
-        except (BlockingIOError, ssl.SSLWantReadError):
+        except BlockingIOError, ssl.SSLWantReadError:
             return b""
         except OSError:
             pass

@@ -52,7 +52,7 @@ WINDOW_S = 0.5  # the load ends at most so long after its context
 class Unanswered(LoadError):
     """A measurement got no reply at all."""
 
-    def __init__(self, text: str, measured: "Measured | None" = None) -> None:
+    def __init__(self, text: str, measured: Measured | None = None) -> None:
         super().__init__(text)
         self.measured = measured
 
@@ -209,7 +209,7 @@ class Measured:
         percentiles = {key: self.percentile_ms(percent) for key, percent in PERCENTS.items()}
         return percentiles | {"max_ms": max(self.max_ns) / 1e6}
 
-    def figures(self) -> "Figures":
+    def figures(self) -> Figures:
         """Return the figures for a row of a result."""
         counts = {"samples": int(self.counts.sum()), "errors": self.errors, "late": self.late, "misses": self.misses}
         served = {} if self.served is None else {"served_p99_ms": self.served_ms(99), "stall_ms": self.stall_ms}

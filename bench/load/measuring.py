@@ -3,7 +3,6 @@
 import statistics
 import time
 from collections.abc import Callable, Mapping, Sequence
-from typing import TypeVar
 
 from rich.console import Console
 from rich.progress import BarColumn, MofNCompleteColumn, Progress, TextColumn, TimeRemainingColumn
@@ -14,8 +13,6 @@ from .generator import Figures, joined
 MOVES_MAX = 5  # attempts at a measurement, if the master changes during each
 STEP_COLUMNS = 36
 LINE_EVERY_S = 10.0
-
-T = TypeVar("T")
 
 
 class Steps:
@@ -44,7 +41,7 @@ class Steps:
             self._printed_at, task = time.monotonic(), self._bar.tasks[0]
             self._bar.console.out(f"step {task.completed:.0f} of {task.total:.0f}: {what}", highlight=False)
 
-    def __enter__(self) -> "Steps":
+    def __enter__(self) -> Steps:
         self._bar.start()
         return self
 
@@ -64,7 +61,7 @@ def medians(runs: Sequence[Mapping[str, float]]) -> dict[str, float]:
     return found
 
 
-def steady(name: str, port: Callable[[], int], measure: Callable[[int], T], attempts: int = MOVES_MAX) -> T:
+def steady[T](name: str, port: Callable[[], int], measure: Callable[[int], T], attempts: int = MOVES_MAX) -> T:
     """Return the result of `measure` at the master's port, if the master was the same before and after.
 
     Another replica would only forward requests. Raises LoadError, also when the master changes each time.

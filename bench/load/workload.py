@@ -73,7 +73,7 @@ class Request:
     misses: float = 0.0  # ... and that nothing has written
 
     @classmethod
-    def of_script(cls, source: str, keys: Sequence[str], arguments: Sequence[str]) -> "Request":
+    def of_script(cls, source: str, keys: Sequence[str], arguments: Sequence[str]) -> Request:
         """Return the request that runs a Lua script."""
         digest = sha1(os.fsencode(source)).hexdigest()
         return cls((("EVALSHA", digest, str(len(keys)), *keys, *arguments),), name="script", script=source)
@@ -127,7 +127,7 @@ class Workload:
         own = Keyspace("", self.keys, self.zipf, self.fill, self.scrambled)
         return {one.name: one for one in (own, *self.keyspaces)}
 
-    def without_data(self) -> "Workload":
+    def without_data(self) -> Workload:
         """Return the same requests, without the commands that run before them."""
         return replace(self, setup=(), fill=(), keyspaces=tuple(replace(one, fill=()) for one in self.keyspaces))
 
@@ -158,7 +158,7 @@ class Workload:
         commands = [*self.setup, *fills, *(words for request in self.requests for words in request.commands)]
         return list(dict.fromkeys(full_name(words).upper() for words in commands if is_meant(words)))
 
-    def below(self, prefix: str) -> "Workload":
+    def below(self, prefix: str) -> Workload:
         """Return the same workload with that prefix before each key that it names."""
 
         def moved(commands: Sequence[Words]) -> tuple[Words, ...]:

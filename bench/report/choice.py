@@ -3,7 +3,7 @@
 import statistics
 from collections.abc import Callable, Hashable, Sequence
 from dataclasses import asdict, dataclass
-from typing import Any, TypeVar
+from typing import Any
 
 from . import intervals
 from .intervals import Interval
@@ -13,8 +13,6 @@ NEAR = 1 / intervals.MARGIN
 EQUAL = "no measurable difference"
 
 Limits = tuple[int, ...]  # batch_bytes and window, and perhaps batch_requests and io_threads
-
-K = TypeVar("K", bound=Hashable)
 
 
 @dataclass(frozen=True)
@@ -190,7 +188,7 @@ def _scores(rows: Sequence[Row]) -> dict[Limits, Score]:
     return scores
 
 
-def _groups(things: Sequence[Any], key: Callable[[Any], K]) -> dict[K, list[Any]]:
+def _groups[K: Hashable](things: Sequence[Any], key: Callable[[Any], K]) -> dict[K, list[Any]]:
     groups: dict[K, list[Any]] = {}
     for thing in things:
         groups.setdefault(key(thing), []).append(thing)

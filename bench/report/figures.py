@@ -10,10 +10,9 @@ from dataclasses import dataclass, replace
 from functools import wraps
 from pathlib import Path
 from textwrap import wrap
-from typing import Any, NamedTuple, ParamSpec
+from typing import Any, NamedTuple
 
 Number = float | None  # None: a gap
-P = ParamSpec("P")
 
 # Okabe and Ito's colours, which colour-blind readers can distinguish; each has its own marker.
 COLOURS = ("#0072B2", "#D55E00", "#009E73", "#CC79A7", "#E69F00", "#56B4E9", "#000000", "#8C6D1F")
@@ -323,7 +322,7 @@ def _plotly_heat_map(go: Any, drawing: Any, figure: HeatMap) -> int:
 
 
 # --- matplotlib
-def _without_mathematics(draw: Callable[P, Path]) -> Callable[P, Path]:
+def _without_mathematics[**P](draw: Callable[P, Path]) -> Callable[P, Path]:
     # matplotlib takes what is between two dollar signs for a formula, and fails on a wrong one.
     @wraps(draw)
     def plainly(*arguments: P.args, **options: P.kwargs) -> Path:

@@ -45,7 +45,7 @@ class Interval:
         """For a ratio: whether each of several rounds has it far from 1. Too few of them give no sign even then."""
         return bool(self.of_rounds) and (self.of_rounds[0] > UNSURE or self.of_rounds[1] < 1 / UNSURE)
 
-    def at(self, value: float) -> "Interval":
+    def at(self, value: float) -> Interval:
         """Return the interval with another estimate, and widened to hold it."""
         if self.low is None or self.high is None:
             return replace(self, value=value)

@@ -35,7 +35,7 @@ class Table:
     name: str = ""  # of its place in the manual; "": the kind of its result
 
     @classmethod
-    def headed(cls, title: str, *columns: str, name: str = "") -> "Table":
+    def headed(cls, title: str, *columns: str, name: str = "") -> Table:
         """Return an empty table."""
         return cls(title, columns, name=name)
 

@@ -81,7 +81,7 @@ class Writer:
         else:
             self.failed += 1
 
-    def __enter__(self) -> "Writer":
+    def __enter__(self) -> Writer:
         self._thread.start()
         return self
 
@@ -101,7 +101,7 @@ class Writers:
         """Return the number of writes without OK so far."""
         return sum(writer.failed for writer in self.all)
 
-    def __enter__(self) -> "Writers":
+    def __enter__(self) -> Writers:
         for writer in self.all:
             writer.__enter__()
         return self

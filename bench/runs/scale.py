@@ -39,7 +39,7 @@ class Point:
     clients: int = 50
     replicas: int = 3
 
-    def fitted(self) -> "Point":
+    def fitted(self) -> Point:
         """Return this point with no more keys than fit into DATA_BYTES_MAX."""
         most = DATA_BYTES_MAX // self.value_bytes if self.value_bytes > LEAST_BYTES else self.keys
         return replace(self, keys=min(self.keys, most))

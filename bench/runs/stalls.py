@@ -81,14 +81,14 @@ class Watch:
         self.what = what
         self.times: list[int] = []
 
-    def apply(self, probe: Probe, values: Iterator[bytes] | Sequence[bytes]) -> "Watch":
+    def apply(self, probe: Probe, values: Iterator[bytes] | Sequence[bytes]) -> Watch:
         for value in values:
             start = thread_time_ns()
             probe.apply(value)
             self.times.append(thread_time_ns() - start)
         return self
 
-    def tidy(self, probe: Probe) -> "Watch":
+    def tidy(self, probe: Probe) -> Watch:
         left = True
         while left:
             start = thread_time_ns()

@@ -71,7 +71,7 @@ class Point:
         more = {"rps": rps, "mean_ms": together.mean_ms, "bounds": together.bounds(), "repeats": repeats}
         return {**together.figures(), **more, **pauses.together(self.runs)}
 
-    def of_rounds(self, rounds: Sequence[int]) -> "Point":
+    def of_rounds(self, rounds: Sequence[int]) -> Point:
         """Return the point with only those of these rounds that it has."""
         mine = [at for at in rounds if at < len(self.runs)]
         histograms = [self.histograms[at] for at in mine] if self.histograms else []

@@ -4,7 +4,7 @@ from collections.abc import Callable, Mapping
 from contextlib import ExitStack, suppress
 from functools import partial
 from pathlib import Path
-from typing import Any, TypeVar
+from typing import Any
 
 import redis
 
@@ -25,15 +25,13 @@ LIMITS = {**SHIPPED, "write_timeout_ms": 60_000, "wait_master_ms": 60_000, "undo
 ATTEMPTS = 20  # a master that hardly gets a processor hands over, at first after seconds and then ever more rarely
 WINDOW_MAX_S = 16.0  # to which a window is extended if it ends before a request is answered
 
-T = TypeVar("T")
-
 
 def new_cell(stack: ExitStack, directory: Path, delay_ms: float, limits: Mapping[str, int], **options: Any) -> Cell:
     """Return such a cell, as `distance.new_cell` does."""
     return distance.new_cell(stack, directory, delay_ms, lease=LEASE, limits={**LIMITS, **limits}, **options)
 
 
-def at_master(cell: Cell, name: str, work: Callable[[int], T]) -> T:
+def at_master[T](cell: Cell, name: str, work: Callable[[int], T]) -> T:
     """Return the result of `work` at the master's port; it is repeated if the master changes. Raises LoadError."""
     return steady(name, partial(_master_port, cell), work, ATTEMPTS)
 

@@ -14,9 +14,6 @@ import time
 from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
-from typing import TypeVar
-
-T = TypeVar("T")
 
 CALLS = {"x86_64": (317, 74, 75), "aarch64": (277, 82, 83)}  # the numbers of seccomp, fsync and fdatasync
 PR_SET_TIMERSLACK, PR_SET_NO_NEW_PRIVS = 29, 38
@@ -29,7 +26,7 @@ NOTICE_BYTES, ID_BYTES, ANSWER_BYTES = 80, 8, 24
 SYNCS_MAX = 8  # of one process at a time
 
 
-def launch(start: Callable[[], T], sync_ms: float) -> T:
+def launch[T](start: Callable[[], T], sync_ms: float) -> T:
     """Call `start`; the syncs of the processes that it starts take so long, or with 0 are real. Raises OSError."""
     if not sync_ms:
         return start()

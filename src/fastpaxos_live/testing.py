@@ -21,14 +21,12 @@ from collections import deque
 from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
 from pathlib import Path
-from typing import Any, Self, TextIO, TypeVar
+from typing import Any, Self, TextIO
 
 import redis
 import tomli_w
 from redis.backoff import NoBackoff
 from redis.retry import Retry
-
-T = TypeVar("T")
 
 HOST = "127.0.0.1"
 # A lease for tests in which the master must stay the same while the machine is overloaded.
@@ -42,7 +40,7 @@ JOINED_OFFSETS = (0, 1000, 2000)  # of the ports for clients, peers and admin HT
 _reserved: deque[socket.socket] = deque(maxlen=256)  # the oldest are released
 
 
-def wait_until(condition: Callable[[], T], what: str, timeout: float = WAIT_S) -> T:
+def wait_until[T](condition: Callable[[], T], what: str, timeout: float = WAIT_S) -> T:
     """Poll `condition` until its value is true, and return that value.
 
     A client's error (connection refused, timeout, error reply) counts as "not yet". After `timeout` seconds, raises
@@ -327,7 +325,7 @@ class Cell:
                 )
 
     @staticmethod
-    def launch(command: list[str], **options: Any) -> "subprocess.Popen[bytes]":
+    def launch(command: list[str], **options: Any) -> subprocess.Popen[bytes]:
         return subprocess.Popen(command, **options)
 
     def kill(self, *ids: int) -> None:

@@ -80,7 +80,7 @@ class Watch(_Watch):
                 return None
         return self._take()
 
-    def __iter__(self) -> "Watch":
+    def __iter__(self) -> Watch:
         return self
 
     def __next__(self) -> Change:
@@ -105,7 +105,7 @@ class AsyncWatch(_Watch):
                 return None
         return self._take()
 
-    def __aiter__(self) -> "AsyncWatch":
+    def __aiter__(self) -> AsyncWatch:
         return self
 
     async def __anext__(self) -> Change:

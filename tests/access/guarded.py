@@ -65,7 +65,7 @@ class Guarded(Cell):
         """Wait until all running replicas have applied the same."""
         self.until(lambda: len({self[id].glance().applied for id in self.ids if id not in self.down}) == 1)
 
-    def connect(self, id: int, *lines: str) -> "Connection":
+    def connect(self, id: int, *lines: str) -> Connection:
         """Open a connection, and send requests that must be answered with OK."""
         connection = Connection(self, id, self.services.open(id))
         connection.must(*lines)

@@ -173,7 +173,7 @@ class Run:
         self.epochs = (0, 0)  # before the first phase and after the last
         self.parts = [self._idle, self._mgets, self._due, self._flush]  # each has one phase or more
 
-    def run(self) -> "Run":
+    def run(self) -> Run:
         """Run all phases; afterwards `phases` and `heard` have the figures."""
         ports = {pair: (link.port, self.cell.peer_ports[pair[1]]) for pair, link in self.cell.link().items()}
         with ExitStack() as stack:

@@ -104,7 +104,7 @@ class Record:
                 print(json.dumps(row), file=file)
 
     @classmethod
-    def load(cls, path: Path) -> "Record":
+    def load(cls, path: Path) -> Record:
         """Read what `save` wrote. Raise OSError, or ValueError for another file."""
         record = cls()
         try:

@@ -40,7 +40,7 @@ class World(Protocol):
     history: History
     ports: dict[int, int]  # client ports by replica
     master: int  # 0: unknown
-    open: set["Connection"]
+    open: set[Connection]
     counts: Counter[str]
 
     def now(self) -> float:

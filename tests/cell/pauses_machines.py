@@ -71,7 +71,7 @@ class Machine:
     env: dict[str, str] = field(default_factory=dict)
     clock: memoryview | None = None  # the numbers of pauses_clock.c
 
-    async def drop(self, others: list["Machine"], is_on: bool) -> None:
+    async def drop(self, others: list[Machine], is_on: bool) -> None:
         """Let all packets to these machines get lost without notice, or arrive again."""
         line = f"ip neighbour replace %s dev eth0 lladdr {NOBODY}" if is_on else "ip neighbour del %s dev eth0"
         await execute(*self.prefix, "sh", "-ec", "; ".join(line % other.address for other in others))

@@ -69,7 +69,7 @@ class Replica:
 class Wire(asyncio.Protocol):
     """A connection on which one task sends some requests, and waits for their replies."""
 
-    def __init__(self, site: "Site", replica: Replica, user: str) -> None:
+    def __init__(self, site: Site, replica: Replica, user: str) -> None:
         self.replica, self.user, self.number = replica, user, next(site.connections)
         self.is_open = False
         self._site = site
@@ -332,5 +332,5 @@ class Site:
             raise Stuck(f"waited {PATIENCE_S:g} s for {what}") from None
 
 
-async def _at_once(value: T) -> T:
+async def _at_once[T](value: T) -> T:
     return value

@@ -38,7 +38,7 @@ class Counter:
         self.threads = [Thread(target=self.run, args=(self.write, 0))]
         self.threads += [Thread(target=self.run, args=(self.read, n)) for n in range(len(self.ports))]
 
-    def __enter__(self) -> "Counter":
+    def __enter__(self) -> Counter:
         for thread in self.threads:
             thread.start()
         return self

@@ -144,7 +144,7 @@ class Machine:
         with self.thread() as thread:
             return thread.submit(function).result()
 
-    def ask(self, to: "Machine", *words: object) -> Any:
+    def ask(self, to: Machine, *words: object) -> Any:
         """Return the reply of the replica at `to`. Raises redis.RedisError."""
         def ask() -> Any:
             with client(to) as connection:
@@ -152,7 +152,7 @@ class Machine:
 
         return self.call(ask)
 
-    def get(self, to: "Machine", path: str, port: int = ADMIN_PORT) -> int:
+    def get(self, to: Machine, path: str, port: int = ADMIN_PORT) -> int:
         """Return the status of an HTTP request, or 0 if there is no answer."""
         def get() -> int:
             with closing(HTTPConnection(to.address, port, timeout=WAIT_S)) as connection, suppress(OSError):
@@ -169,7 +169,7 @@ class Machine:
         self.path("/etc/hosts.new").chmod(0o644)
         self.path("/etc/hosts.new").replace(self.path("/etc/hosts"))
 
-    def copy(self, source: str, to: "Machine", directory: str, user: str = "root", cwd: str = "/") -> None:
+    def copy(self, source: str, to: Machine, directory: str, user: str = "root", cwd: str = "/") -> None:
         """Copy a file or a tree, with its modes, into a directory of another machine."""
         packed = subprocess.run(
             self.command(["tar", "-c", source], user, cwd=cwd), capture_output=True, check=True).stdout

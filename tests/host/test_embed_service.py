@@ -11,7 +11,7 @@ import pytest
 import structlog
 from tests.host.test_embed_snapshots import addresses, held
 
-from fastpaxos_live.embed import DataDirError, Fenced, Log, Status
+from fastpaxos_live.embed import DataDirError, Fenced, Log
 from fastpaxos_live.embed._values import Intake
 from fastpaxos_live.testing import WAIT_S, wait_until
 

@@ -77,7 +77,7 @@ class Program:
         return instance
 
     @contextmanager
-    def running(self) -> Iterator["Program"]:
+    def running(self) -> Iterator[Program]:
         thread = Thread(target=self.log.run)
         thread.start()
         try:
@@ -285,7 +285,7 @@ def test_a_member_whose_disk_fails_leaves_nothing_behind(tmp_path: Path, monkeyp
         program.log.submit(b"lost")
         wait_until(lambda: self.abandoned or ended.is_set(), "the end of the member")
 
-    def report(_: "Future[int]") -> None:
+    def report(_: Future[int]) -> None:
         snapshot, data = program.begun.pop()
         snapshot.taken(data)
 

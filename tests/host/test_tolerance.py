@@ -38,15 +38,15 @@ class Known:
         self.set(1, reign=Reign(voters, voters))
         self.peers: dict[int, dict[str, Any]] = {id: {"is_known": True, "seen_ms": NOON_MS - 9000} for id in self.seats}
 
-    def set(self, *ids: int, **changes: Any) -> "Known":
+    def set(self, *ids: int, **changes: Any) -> Known:
         for id in ids:
             self.facts[id] = replace(self.facts[id], **changes)
         return self
 
-    def reign(self, **changes: Any) -> "Known":
+    def reign(self, **changes: Any) -> Known:
         return self.set(1, reign=replace(self.facts[1].reign, **changes))
 
-    def cut(self, *links: tuple[int, int]) -> "Known":
+    def cut(self, *links: tuple[int, int]) -> Known:
         for near, far in (*links, *(link[::-1] for link in links)):
             others = tuple(id for id in self.facts[near].hears if id != far)
             self.set(near, hears=others, fit=others)
@@ -54,7 +54,7 @@ class Known:
                 self.reign(active=tuple(id for id in reign.active if id != far))
         return self
 
-    def lose(self, id: int, **peer: Any) -> "Known":
+    def lose(self, id: int, **peer: Any) -> Known:
         self.peers[id] |= peer
         return self.cut(*((id, other) for other in self.seats if other != id))
 

@@ -38,7 +38,7 @@ class DistantCell(Cell):
         self.lines = {True: Line(), False: Line()}  # by whether it leads to FAR
         self.received: Counter[int] = Counter()  # bytes at FAR, by channel
 
-    def start(self) -> "DistantCell":
+    def start(self) -> DistantCell:
         self.boot(1)
         self.boot(2)
         self.leader = self.master()

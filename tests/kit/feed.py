@@ -19,7 +19,7 @@ class Watched(Cell):
         self.heard: dict[tuple[int, int], bytes] = {}
         self._changes: dict[int, list[Change]] = {}
 
-    def ready(self) -> "Watched":
+    def ready(self) -> Watched:
         super().ready()
         self.until(lambda: all(replica.levels().current == LEVEL_MAX for replica in self.replicas.values()))
         return self

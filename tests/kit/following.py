@@ -51,7 +51,7 @@ class Follower:
         wait_until(lambda: self.process.poll() is not None or text in self.said, f"the tool says {text!r}", timeout)
         assert text in self.said, self.said
 
-    def __enter__(self) -> "Follower":
+    def __enter__(self) -> Follower:
         return self
 
     def __exit__(self, *_: object) -> None:

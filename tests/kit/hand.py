@@ -83,13 +83,13 @@ class Cell:
         self.deaf: set[int] = set()  # replicas whose clients read nothing
         self.replicas: dict[int, Any] = {}
 
-    def start(self) -> "Cell":
+    def start(self) -> Cell:
         """Start all replicas."""
         for me in self.ids:
             self.boot(me)
         return self
 
-    def ready(self) -> "Cell":
+    def ready(self) -> Cell:
         """Start all replicas, and wait until they have a master and have applied everything."""
         self.start().master()
         self.settle()

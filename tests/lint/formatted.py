@@ -15,7 +15,7 @@ def git(*words: str) -> list[str]:
 def main() -> int:
     try:
         added = git("diff", "--name-only", "--find-renames", "-l0", "--diff-filter=A", BEFORE_THE_CHECK, "--", "*.py")
-    except (OSError, subprocess.CalledProcessError):
+    except OSError, subprocess.CalledProcessError:
         print("the format is not checked: that needs the git history")
         return 0
     new = added + git("ls-files", "--others", "--exclude-standard", "*.py")

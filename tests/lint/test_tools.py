@@ -20,13 +20,13 @@ def program(path: Path, script: str) -> str:
 
 def test_the_first_usable_python_of_each_version_is_chosen(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     program(tmp_path / "a/python3.10", "echo 3 10")
-    program(tmp_path / "a/python3.12", "exit 127")
-    program(tmp_path / "a/python3.12-config", "echo 3 12")
-    newest = program(tmp_path / "a/python3", "echo 3 14")
-    program(tmp_path / "b/python3.14", "echo 3 14")
-    older = program(tmp_path / "b/python3.12", "echo 3 12")
+    program(tmp_path / "a/python3.14", "exit 127")
+    program(tmp_path / "a/python3.14-config", "echo 3 14")
+    newest = program(tmp_path / "a/python3", "echo 3 15")
+    program(tmp_path / "b/python3.15", "echo 3 15")
+    older = program(tmp_path / "b/python3.14", "echo 3 14")
     monkeypatch.setenv("PATH", os.pathsep.join(str(tmp_path / name) for name in ("a", "missing", "b")))
-    assert wheels.choose([]) == {(3, 12): older, (3, 14): newest}
+    assert wheels.choose([]) == {(3, 14): older, (3, 15): newest}
 
 
 def test_a_named_python_must_be_usable(tmp_path: Path) -> None:

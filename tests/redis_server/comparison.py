@@ -247,9 +247,9 @@ class Argument(NamedTuple):
     token: bytes | None
     key_spec_index: object
     flags: list[bytes]
-    parts: list["Argument"]
+    parts: list[Argument]
 
-    def hoisted(self) -> "Argument":
+    def hoisted(self) -> Argument:
         """Return a block with the token that it begins with: Redis gives that to the block, or to its first part."""
         if self.type != b"block" or self.token or not self.parts[0].token or self.parts[0].flags:
             return self

@@ -50,7 +50,7 @@ def still_works(line: str) -> bool:
     _, module, path = name.split()
     try:
         today = [split(one) for one in interface.python(module, path.partition(".")[0])]
-    except (ImportError, AttributeError):
+    except ImportError, AttributeError:
         return False
     return any(one == name and (not is_called or is_now and accepts(old, new)) for one, is_now, new in today)
 

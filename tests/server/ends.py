@@ -118,7 +118,7 @@ class Writer:
         try:
             self.sock.settimeout(WAIT_S)
             self.sock.sendall(data)
-        except (ConnectionError, ssl.SSLError):
+        except ConnectionError, ssl.SSLError:
             self.has_ended = True
             return False
         return True
@@ -131,9 +131,9 @@ class Writer:
                 if not (data := self.sock.recv(65536)):
                     raise ConnectionResetError
                 self.replies += data
-        except (BlockingIOError, ssl.SSLWantReadError):
+        except BlockingIOError, ssl.SSLWantReadError:
             pass
-        except (ConnectionError, ssl.SSLError):
+        except ConnectionError, ssl.SSLError:
             self.has_ended = True
 
 

@@ -492,7 +492,7 @@ class Steps:
     def __init__(self) -> None:
         self.count = 0
 
-    def __enter__(self) -> "Steps":
+    def __enter__(self) -> Steps:
         sys.settrace(self._trace)
         return self
 

@@ -29,7 +29,7 @@ NAMES = ["r1", "r2", "r3"]
 SECRET = bytes(range(32))
 KEY = handshake_key(CELL, SECRET)
 WAIT_S = 20.0
-OPENED: list["Node"] = []  # `run` closes them
+OPENED: list[Node] = []  # `run` closes them
 
 
 class Node:

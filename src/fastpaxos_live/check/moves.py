@@ -44,7 +44,7 @@ class World(NamedTuple):
     is_fenced: bool = False  # the tool has logged its step in each cell
     repair: tuple[int, bool, int] | None = None  # as planned: the cell, whether it gets the slot, the revision
 
-    def logged(self, at: int, state: State | None, value: int | None | EllipsisType = ...) -> "World":
+    def logged(self, at: int, state: State | None, value: int | None | EllipsisType = ...) -> World:
         """Return the world after a step, which takes a stamp even if it changes nothing."""
         log = Log(state or self.logs[at].state, self.logs[at].value if isinstance(value, EllipsisType) else value)
         return self._replace(logs=(*self.logs[:at], log, *self.logs[at + 1 :]))

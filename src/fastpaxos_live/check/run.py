@@ -7,7 +7,7 @@ from dataclasses import dataclass, field
 from importlib import import_module
 from multiprocessing import active_children, get_context
 from time import monotonic
-from typing import Any, TypeVar
+from typing import Any
 
 from ..smc.compile import compile_files
 from ..smc.ir import Unit
@@ -18,8 +18,6 @@ from .moves import Exploration as MoveExploration
 from .scopes import OF_CLUSTERS, ONE_CONNECTION, Scope
 
 SECONDS_MAX = 3600.0
-
-T = TypeVar("T")
 
 
 @dataclass(slots=True)
@@ -82,7 +80,7 @@ def _explore_moves(scope: Scope, seconds: float = SECONDS_MAX) -> Found:
         round(monotonic() - begun, 2), moves.violation, moves.chart, finished=moves.complete)
 
 
-def in_workers(
+def in_workers[T](
     jobs: int, work: Callable[..., T], *arguments: Iterable[object], tasks: int | None = 1
 ) -> Iterator[T]:
     """Do what `map` does, in worker processes. Each does at most `tasks` tasks, None: any number.

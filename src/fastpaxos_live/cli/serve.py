@@ -13,7 +13,7 @@ from contextlib import contextmanager, suppress
 from dataclasses import replace
 from functools import partial
 from pathlib import Path
-from typing import Annotated, TypeVar
+from typing import Annotated
 
 import typer
 
@@ -30,8 +30,6 @@ from ..text import escape
 from ..text.passwords import is_quoted
 from .choices import Core, LogFormat, LogLevel
 from .serve_early import LOG_FORMAT, cell_file
-
-T = TypeVar("T")
 
 PR_SET_PDEATHSIG = 1
 POLL_S = 0.25  # while a restart waits
@@ -193,7 +191,7 @@ def settings_for(
         raise
 
 
-def when_valid(restart: Restart, settings: Callable[[], T]) -> T:
+def when_valid[T](restart: Restart, settings: Callable[[], T]) -> T:
     """Pause before a restart, and return the settings. Wait while they are invalid: an operator may be editing them."""
     from ..server.systemd import Notifier  # late, like `run`
 

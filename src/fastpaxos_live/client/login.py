@@ -54,7 +54,7 @@ NEEDS_TLS = f"it needs TLS (set {CA_FILE} to the cell's {CA}, or give --tls-dir)
 detours: list[Callable[[Address, Callable[[], socket.socket]], socket.socket]] = []
 """While a tool runs: a function that connects to an address, given one that does so directly (ops/remote/tunnel.py)."""
 
-_shared: list[dict[frozenset[tuple[str, str]], "Login"]] = []  # within `shared_logins`: by their variables
+_shared: list[dict[frozenset[tuple[str, str]], Login]] = []  # within `shared_logins`: by their variables
 
 # With RESP3, redis-py asks each connection for notices of maintenance. A replica has none, and would count an error.
 _NO_NOTICES: dict[str, Any] = {}
@@ -89,7 +89,7 @@ class Trust:
     key: Path | None = None  # None: it is in the file of the certificate
 
     @classmethod
-    def of_environment(cls, environ: Mapping[str, str] = os.environ) -> "Trust | None":
+    def of_environment(cls, environ: Mapping[str, str] = os.environ) -> Trust | None:
         """Return the files that the variables name; beside a replica, its own. Raises InputError."""
         ca, certificate, key, directory = (
             Path(os.path.expanduser(text)) if (text := environ.get(name, "").strip().strip("\"'")) else None
@@ -106,7 +106,7 @@ class Trust:
         return cls(ca, certificate, key) if ca else None
 
     @classmethod
-    def of_replica(cls, directory: Path, name: str) -> "Trust":
+    def of_replica(cls, directory: Path, name: str) -> Trust:
         """Return the files of a replica: its CA, and its certificate if this user may use that."""
         certificate, key = replica_files(directory, name)
         return cls(directory / CA, certificate, key) if os.access(key, os.R_OK) else cls(directory / CA)
@@ -189,7 +189,7 @@ class Login:
     renewable: Password | None = field(default=None, repr=False, compare=False, kw_only=True)  # follows `password`
 
     @classmethod
-    def of_environment(cls, environ: Mapping[str, str] = os.environ) -> "Login":
+    def of_environment(cls, environ: Mapping[str, str] = os.environ) -> Login:
         """Return the login that the variables give. Raises InputError.
 
         Beside a replica, as in its container, the replica's own variables serve for the default user.
@@ -238,7 +238,7 @@ class Login:
             client.connection_pool.connection_class = ToolConnection
         return client
 
-    def admin(self, address: Address, timeout_s: float) -> "AdminConnection":
+    def admin(self, address: Address, timeout_s: float) -> AdminConnection:
         """Return a connection to an admin address."""
         return AdminConnection(address, timeout_s, self)
 

@@ -14,7 +14,7 @@ Entries are, or may be, lost if
 from collections.abc import Callable, Collection, Iterable, Iterator
 from contextlib import suppress
 from itertools import count
-from typing import Generic, NamedTuple, Protocol, TypeVar
+from typing import NamedTuple, Protocol, TypeVar
 
 from ..interfaces import Config, LogMember
 from ..spec.formats import HEADER_BYTES
@@ -47,8 +47,6 @@ class Reconstructs(Replays, Begins, Protocol):
 
 
 R = TypeVar("R", bound=Reconstructs)
-B = TypeVar("B", bound=Begins)
-T = TypeVar("T")
 
 Load = Callable[[R, int], Callable[[], bool]]
 """Loads the snapshot with this instance, and returns the check that the log leads to it. Raises BadSnapshot."""
@@ -76,7 +74,7 @@ class LogFiles(NamedTuple):
         return Damage(self.names.get(piece.number, file_name(piece.number)), piece.offset, what)
 
 
-class Reconstruction(NamedTuple, Generic[R]):
+class Reconstruction[R: Reconstructs](NamedTuple):
     """The best state that a log and its snapshots lead to."""
 
     replica: R  # has that state
@@ -90,7 +88,7 @@ class Reconstruction(NamedTuple, Generic[R]):
     unreadable: list[Damage]  # each block that was met and could not be read
 
 
-class Restored(NamedTuple, Generic[B, T]):
+class Restored[B: Begins, T](NamedTuple):
     """A replica with all that its disk has."""
 
     replica: B
@@ -142,7 +140,7 @@ def files_in_use(directory: Directory, meta: Meta) -> LogFiles:
     return log_files(meta, [name for name in directory.names() if not split_name(name)[0]])
 
 
-def reconstruct(
+def reconstruct[R: Reconstructs](
     directory: Directory, files: LogFiles, make: Callable[[], R], load: Load[R], *,
     usable: Collection[int] | None = None, progress: Progress | None = None, strict: Read | None = None,
 ) -> Reconstruction[R]:
@@ -161,7 +159,7 @@ def is_arriving(directory: Directory, instance: int) -> bool:
     return directory.has(snapshot_name(instance) + UNFINISHED)
 
 
-def restore(
+def restore[B: Begins, T](
     make: Callable[[], B], begins: Beginning, known: Iterable[int],
     load: Callable[[B, int], Callable[[], bool]], feed: Callable[[B], T],
 ) -> Restored[B, T]:
@@ -203,7 +201,7 @@ class _Ahead(Exception):
         self.position = position  # where that part of the log ends
 
 
-class _Search(Generic[R]):
+class _Search[R: Reconstructs]:
     """One call of `reconstruct`."""
 
     def __init__(

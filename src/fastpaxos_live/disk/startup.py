@@ -2,7 +2,7 @@
 
 from collections.abc import Callable
 from contextlib import AbstractContextManager
-from typing import Generic, NamedTuple, Protocol, TypeVar
+from typing import NamedTuple, Protocol, TypeVar
 
 from ..codec.frames import members_decode, members_managed
 from ..spec.formats import REMOVED
@@ -31,7 +31,7 @@ Load = Callable[[R, Directory, int, int], Callable[[], bool]]
 """Loads a snapshot into a new replica: `snapshots.load_snapshot`."""
 
 
-class Started(NamedTuple, Generic[R]):
+class Started[R: Restarts](NamedTuple):
     """A replica that has replayed its log, and the files to which it will append."""
 
     storage: Storage
@@ -41,7 +41,7 @@ class Started(NamedTuple, Generic[R]):
     unused: list[str]  # why newer ones were not
 
 
-def start_up(
+def start_up[R: Restarts](
     data_dir: DataDir, boot_id: str, make_replica: Callable[[int], R],
     preparing: AbstractContextManager[object] | None = None, progress: Progress | None = None,
     load: Load[R] | None = None, smaller: str = SMALLER,

@@ -1,8 +1,6 @@
 """The host's errors advise commands and flags. A program that embeds the log has arguments in their place."""
 
-from typing import TypeVar
 
-_E = TypeVar("_E", bound=Exception)
 
 _ARGUMENTS = {
     ", or use `member replace`": "",
@@ -24,7 +22,7 @@ def in_arguments(text: str) -> str:
     return text
 
 
-def for_library(error: _E) -> _E:
+def for_library[E: Exception](error: E) -> E:
     """Return the same error, with such a text."""
     error.args = (in_arguments(str(error)),)
     return error

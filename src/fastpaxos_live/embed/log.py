@@ -147,7 +147,7 @@ class Log:
             if not self._may_be_public and not is_loopback(parse_address(address).host):
                 raise ValueError(f"{name!r}: {address} {_UNPROTECTED}")
 
-    def submit(self, value: bytes) -> "Result[int]":
+    def submit(self, value: bytes) -> Result[int]:
         """Submit a value, which enters the log once if this member runs that long; the result is then its instance.
 
         The future's exception is Busy if too much waits already, ValueError if the value is too long, or Ended. Raises
@@ -155,7 +155,7 @@ class Log:
         """
         return self._session.values.add(value)
 
-    def execute(self, value: bytes, *, epoch: int | None = None) -> "Result[Any]":
+    def execute(self, value: bytes, *, epoch: int | None = None) -> Result[Any]:
         """Submit a value; the result is what `on_value` returns for it at this member.
 
         With `epoch`, the members apply it only if the log has that epoch at its place; else the future's exception is
@@ -164,7 +164,7 @@ class Log:
         """
         return self._session.values.add(value, True, epoch)
 
-    def barrier(self) -> "Result[int]":
+    def barrier(self) -> Result[int]:
         """Return a future that ends once this member has applied all that any member had applied before the call.
 
         Its result is the instance that this member has reached. Its exception is Busy, Ended, or Refused before
@@ -183,7 +183,7 @@ class Log:
     def change_members(
         self, *, add: Mapping[str, str] | None = None, promote: Iterable[str] = (), remove: Iterable[str] = (),
         move: Mapping[str, str] | None = None, force: bool = False,
-    ) -> "Future[dict[str, Seat]]":
+    ) -> Future[dict[str, Seat]]:
         """Change the members in one step; the result is `members` after it. Any member and any thread may call this.
 
         `add` names learners, which get all values but don't vote, and `move` gives members new addresses. `force`
@@ -209,7 +209,7 @@ class Log:
             self._begun.add(result)
             self._changes.begin(request, partial(self._end_change, result))
 
-    def _end_change(self, result: "Future[dict[str, Seat]]", error: Refused | None) -> None:
+    def _end_change(self, result: Future[dict[str, Seat]], error: Refused | None) -> None:
         self._begun.discard(result)
         with self._lock:
             if self._requests.pop(result, None) is None:

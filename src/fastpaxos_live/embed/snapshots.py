@@ -33,7 +33,7 @@ class Report:
 
     moment: Moment
     data: bytes | Path
-    done: "list[Future[None]]"  # also those of older ones, which this one replaces
+    done: list[Future[None]]  # also those of older ones, which this one replaces
 
 
 class Reports:
@@ -61,7 +61,7 @@ class Reports:
         with self._lock:
             return self._reports[0] if self._reports else None
 
-    def end(self) -> "list[Future[None]]":
+    def end(self) -> list[Future[None]]:
         """Remove the first one, and return the futures that end with it."""
         with self._lock:
             return self._reports.pop(0).done
@@ -79,7 +79,7 @@ class Snapshot:
         """The instance of the last value in it."""
         return self._moment.number
 
-    def taken(self, data: bytes | Path) -> "Future[None]":
+    def taken(self, data: bytes | Path) -> Future[None]:
         """Report the snapshot: the state after `instance`, as bytes or as a file. May be called from any thread.
 
         The future ends when the log has a durable copy, or another snapshot that replaces as many entries; until then

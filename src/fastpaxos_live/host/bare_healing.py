@@ -34,7 +34,7 @@ class BareHealer(Healer):
         try:
             if await self._cure.replace(damage):
                 return True
-        except (OSError, MemoryError, RuntimeError):
+        except OSError, MemoryError, RuntimeError:
             return None  # a lack of resources, which the next attempt may not meet
         if isinstance(damage, Lost):  # a start sees that by itself, and keeps a copy that has all
             self._context.fail(MustRebuild(_explain(self._context, str(damage))))

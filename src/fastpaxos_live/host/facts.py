@@ -108,7 +108,7 @@ class Facts(Struct, frozen=True, omit_defaults=True):
         lacks_files = self.damage or self.lost_files or self.is_moved
         return not (self.is_stopping or self.is_starved or has_bad_disk or lacks_files or self.partners)
 
-    def steady(self) -> "Facts":
+    def steady(self) -> Facts:
         """Return the part whose change the peers should know of at once."""
         return replace(
             self, sync_us=0, wall_ms=0, clock_ms=0, store_bytes_max=min(self.store_bytes_max, 1),

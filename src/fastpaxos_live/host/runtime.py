@@ -9,7 +9,7 @@ A simulated crash just never resumes them, and the garbage collector closes them
 from collections.abc import Callable, Collection, Coroutine, Generator
 from math import inf
 from types import coroutine
-from typing import Any, Generic, Protocol, TypeVar, cast
+from typing import Any, Protocol, TypeVar, cast
 
 T = TypeVar("T")
 
@@ -26,7 +26,7 @@ class Timer(Protocol):
     def cancel(self) -> None: ...
 
 
-class Job(Generic[T]):
+class Job[T]:
     """Blocking work for a thread, and its outcome."""
 
     def __init__(self, work: Callable[[], T]) -> None:
@@ -99,7 +99,7 @@ class Runtime(Protocol):
 
 
 @coroutine
-def _suspend(event: "Event | None", timeout_s: float) -> Generator[tuple["Event | None", float], None, None]:
+def _suspend(event: Event | None, timeout_s: float) -> Generator[tuple[Event | None, float]]:
     yield event, timeout_s
 
 

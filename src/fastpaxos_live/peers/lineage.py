@@ -39,12 +39,12 @@ class Lineage(NamedTuple):
     origin: int = 0  # of the generation: the log hash of its backup, or the wall time (ms) of its recovery
     epoch: int = 0  # of a restored log, once a master has begun one there
 
-    def is_like(self, other: "Lineage") -> bool:
+    def is_like(self, other: Lineage) -> bool:
         """Return whether two replicas may have parts of the same log."""
         fits = _fit(self.generation, other.generation) and _fit(self.founding, other.founding)
         return fits and not self.has_other_backup(other)
 
-    def has_other_backup(self, other: "Lineage") -> bool:
+    def has_other_backup(self, other: Lineage) -> bool:
         """Return whether the same generation was restored from two backups, or twice."""
         is_same_restore = self.generation == other.generation and is_restored(self.generation)
         return is_same_restore and not (_fit(self.origin, other.origin) and are_of_one_restore(self.epoch, other.epoch))

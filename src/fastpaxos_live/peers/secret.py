@@ -34,7 +34,7 @@ class Secret(bytes):
 
     def __new__(
         cls, own: bytes, seed: int | None = None, *, next: bytes | None = None, previous: bytes | None = None
-    ) -> "Secret":
+    ) -> Secret:
         """Without `seed`, it follows from the secret."""
         self = super().__new__(cls, own)
         self.seed, self.next, self.previous = _seed_of(own) if seed is None else seed, next, previous
@@ -44,12 +44,12 @@ class Secret(bytes):
         return "Secret(***)"
 
     @classmethod
-    def of(cls, secret: bytes) -> "Secret":
+    def of(cls, secret: bytes) -> Secret:
         """Return plain bytes as a secret that was never changed, and a Secret as it is."""
         return secret if isinstance(secret, cls) else cls(secret)
 
     @classmethod
-    def parse(cls, text: str) -> "Secret | None":
+    def parse(cls, text: str) -> Secret | None:
         """Return the secret that a text spells, or None if it is none."""
         if (found := _TEXT.fullmatch(text)) is None:
             return None

@@ -29,7 +29,7 @@ class OsFile:
 
     __slots__ = ("_directory", "_file")
 
-    def __init__(self, directory: "OsDirectory", file: int) -> None:
+    def __init__(self, directory: OsDirectory, file: int) -> None:
         self._directory = directory
         self._file = file
 

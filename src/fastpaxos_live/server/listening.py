@@ -6,7 +6,6 @@ import time
 from collections.abc import Callable
 from functools import cache
 from ipaddress import ip_address
-from typing import TypeVar
 
 import structlog
 
@@ -22,14 +21,12 @@ EVERYWHERE = f'[cell] listen = "{ANY}"'
 ANY_PORT = 1  # for the look-up of a route
 _RETRY_S = 0.5  # between two looks for a way to the peers
 
-_T = TypeVar("_T")
-
 
 class _NoWayYet(OSError):
     """Where to listen depends on peers whose names or routes this machine does not have yet."""
 
 
-def when_routed(attempt: Callable[[], _T], on_step: Callable[[], None]) -> _T:
+def when_routed[T](attempt: Callable[[], T], on_step: Callable[[], None]) -> T:
     """Repeat an attempt to find the bindings while it lacks a way to the peers. `on_step` may raise to end the wait."""
     notifier, said = Notifier(), ""
     while True:

@@ -25,7 +25,7 @@ class CommandError(Exception):
     """An error reply; the text is what the client sees, its code first ("ERR ...")."""
 
     @classmethod
-    def of(cls, error: bytes) -> "CommandError":
+    def of(cls, error: bytes) -> CommandError:
         """Return the exception for a whole reply, as `spec/errors.py` has them."""
         return cls(error[1:-2].decode())
 

@@ -23,13 +23,13 @@ Steps = Generator[None, None, T]
 """Long work of a handler. The generator yields after every few milliseconds, and returns the result."""
 
 
-def slices(items: Sequence[T], size: int = STEP_NAMES) -> Iterator[Sequence[T]]:
+def slices[T](items: Sequence[T], size: int = STEP_NAMES) -> Iterator[Sequence[T]]:
     """Yield as many items at a time as one step handles."""
     return (items[at : at + size] for at in range(0, len(items), size))
 
 
 @coroutine
-def _resumed(work: Coroutine[Any, Any, T], wait: object) -> Generator[object, None, T]:
+def _resumed[T](work: Coroutine[Any, Any, T], wait: object) -> Generator[object, None, T]:
     # Awaits a coroutine that has run until it asked for `wait`.
     try:
         while True:
@@ -100,7 +100,7 @@ class Request:
         args: Args,
         in_transaction: bool,
         scheduler: Scheduler,
-        deliver: Callable[["Request", object], None],
+        deliver: Callable[[Request, object], None],
     ) -> None:
         self.client = client
         self.name = name  # of the command, or "container|subcommand"

@@ -6,11 +6,8 @@ The coroutines run as tasks of `host.runtime`, so no `finally` may await.
 from collections import OrderedDict
 from collections.abc import Callable, Hashable
 from math import inf
-from typing import Generic, TypeVar
 
 from ..host.runtime import Event, Runtime
-
-T = TypeVar("T")
 
 Condition = Callable[..., object]
 
@@ -51,7 +48,7 @@ class Conditions:
         return len(self._events) < count
 
 
-class Future(Generic[T]):
+class Future[T]:
     """A value that a callback or another task supplies once."""
 
     def __init__(self) -> None:

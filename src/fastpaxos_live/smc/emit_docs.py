@@ -91,5 +91,5 @@ def _code(text: str) -> str:
     return f"`{text}`"
 
 
-def _codes(texts: "list[str] | tuple[str, ...]") -> str:
+def _codes(texts: list[str] | tuple[str, ...]) -> str:
     return ", ".join(_code(text) for text in texts)

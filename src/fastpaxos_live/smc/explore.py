@@ -75,7 +75,7 @@ class Envelope(NamedTuple):
 class World:
     """A state, as invariants and events see it, with participants by their id. They must not change it."""
 
-    def __init__(self, explorer: "_Explorer", state: tuple[int, ...]) -> None:
+    def __init__(self, explorer: _Explorer, state: tuple[int, ...]) -> None:
         self._explorer = explorer
         self._state = state
 

@@ -60,12 +60,12 @@ class Place:
 class Host:
     """A host whose pure functions return random values, but the same one for the same arguments within a sample."""
 
-    def __init__(self, unit: Unit, sampler: "Sampler") -> None:
+    def __init__(self, unit: Unit, sampler: Sampler) -> None:
         self.answers: dict[tuple[str, tuple[int, ...]], int] = {}
         for pure in unit.pures.values():
             setattr(self, pure.name, self.function(pure.name, pure.result, sampler))
 
-    def function(self, name: str, result: Type, sampler: "Sampler") -> Any:
+    def function(self, name: str, result: Type, sampler: Sampler) -> Any:
         def answer(*args: int) -> int:
             if (name, args) not in self.answers:
                 self.answers[name, args] = sampler.value(result, 0)

@@ -47,12 +47,12 @@ def replica_files(directory: Path, name: str) -> tuple[Path, Path]:
     return certificate, certificate.with_suffix(".key")
 
 
-def authority_names(context: "SSLContext") -> list[str]:
+def authority_names(context: SSLContext) -> list[str]:
     """Return a name for each CA that a context trusts."""
     return [f"fastpaxos-ca-{sha256(each).hexdigest()[:16]}" for each in context.get_ca_certs(binary_form=True)]
 
 
-def name_authorities(context: "SSLContext") -> None:
+def name_authorities(context: SSLContext) -> None:
     """Let a client's handshakes name the CAs that it trusts, so that a replica with two certificates can choose.
 
     TLS has an extension for that, which Python lacks, so the names go as protocols of ALPN. A replica selects none.

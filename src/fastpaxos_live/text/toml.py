@@ -3,15 +3,13 @@
 import re
 import tomllib
 from collections.abc import Mapping
-from typing import Any, TypeVar
+from typing import Any
 
 import msgspec
 from msgspec import Struct, inspect
 
 from .messages import InputError, did_you_mean, hide_passwords, quoted
 from .units import parse_duration, parse_size
-
-T = TypeVar("T", bound=Struct)
 
 UNITS = {"ms": "milliseconds", "s": "seconds"}  # by the end of a key
 _NAMED_UNITS = UNITS | {"us": "microseconds", "bytes": "bytes"}  # that a field names itself, in `extra["unit"]`
@@ -56,7 +54,7 @@ def explain(error: tomllib.TOMLDecodeError, text: str) -> str:
     return said
 
 
-def convert(
+def convert[T: Struct](
     table: Any, kind: type[T], where: str, homes: Mapping[str, str] | None = None,
     old_keys: Mapping[str, str] | None = None,
 ) -> T:

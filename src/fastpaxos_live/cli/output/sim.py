@@ -111,7 +111,7 @@ def _print_faults(campaign: Campaign) -> None:
     Console().print(table)
 
 
-def print_catches(catches: "list[Catch]", as_json: bool) -> None:
+def print_catches(catches: list[Catch], as_json: bool) -> None:
     """Print which check found each planted bug."""
     if as_json:
         found = [

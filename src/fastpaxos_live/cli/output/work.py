@@ -34,7 +34,7 @@ def read_earlier(file: Path) -> dict[str, Profile]:
     try:
         found = by_role(json.loads(text))
         list(work_tables(found, found))
-    except (ValueError, LookupError, TypeError, RecursionError):
+    except ValueError, LookupError, TypeError, RecursionError:
         found = {}
     if not found:
         raise InputError(f"{escape(str(file))} has no profile by kind of work: expected the output of `profile --json`")

@@ -44,12 +44,12 @@ class Span(NamedTuple):
     data: bytes  # packed: each is its size in 4 bytes, and its value
 
     @classmethod
-    def of(cls, first: int, before: int, data: bytes, most: int = INSTANCE_MAX) -> "Span":
+    def of(cls, first: int, before: int, data: bytes, most: int = INSTANCE_MAX) -> Span:
         """Return the whole entries at the beginning of these bytes, but at most that many."""
         count, size, after, time_ms = _core.walk_packed(data, before, most)
         return cls(first, first + count - 1, before, after, time_ms, data[:size])
 
-    def split(self, instance: int) -> tuple["Span", "Span"]:
+    def split(self, instance: int) -> tuple[Span, Span]:
         """Return the entries up to that instance, and the others. Either may be empty."""
         head = Span.of(self.first, self.before, self.data, max(0, instance + 1 - self.first))
         return head, self._replace(first=head.last + 1, before=head.after, data=self.data[len(head.data) :])

@@ -1,7 +1,6 @@
 """What cells and tools ask of a cell's master, by FPL.CLUSTER CALL, and what it replies. Both are MessagePack."""
 
 from collections.abc import Callable
-from typing import TypeVar
 
 import msgspec
 from msgspec import Struct
@@ -9,8 +8,6 @@ from msgspec import Struct
 from ..runtime import Event
 from .slots import Ranges, Slots
 from .state import Cell, Map
-
-T = TypeVar("T")
 
 NOT_MASTER = "TRYAGAIN this replica is not the master"
 ASK_MASTER = f"{NOT_MASTER}: "  # the master's address follows. The asking cell may not know that member yet
@@ -217,7 +214,7 @@ def request_of(data: bytes) -> Request:
     return request
 
 
-def reply_of(data: bytes, kind: type[T]) -> T:
+def reply_of[T](data: bytes, kind: type[T]) -> T:
     """Decode a reply. Raises Refusal."""
     try:
         return msgspec.msgpack.decode(data, type=kind)
@@ -225,7 +222,7 @@ def reply_of(data: bytes, kind: type[T]) -> T:
         raise Refusal(f"ERR its reply is not understood: {error}") from None
 
 
-async def ask(send: Send, address: str, key: str, request: Request, kind: type[T], timeout_s: float) -> T:
+async def ask[T](send: Send, address: str, key: str, request: Request, kind: type[T], timeout_s: float) -> T:
     """Return the reply of the replica at that address. Raises Refusal; after TRYAGAIN the request may still arrive."""
     replies: list[bytes] = []
     arrived = Event()

@@ -51,7 +51,7 @@ class Cell(Struct, frozen=True, omit_defaults=True):
         """Whether the cell has stopped answering the master that logged this description."""
         return bool(self.members) and self.members[0].id in self.down
 
-    def is_like(self, other: "Cell") -> bool:
+    def is_like(self, other: Cell) -> bool:
         """Return whether two descriptions of one id, and of about one moment, are of the same cell."""
         return self.repair == other.repair and not self.addresses.isdisjoint(other.addresses)
 

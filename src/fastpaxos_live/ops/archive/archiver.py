@@ -149,7 +149,7 @@ class Archiver:
         while True:
             try:
                 result = attempt()
-            except (OtherHistory, TooOld):
+            except OtherHistory, TooOld:
                 raise
             except (CommandFailed, Gap, redis.RedisError) as error:
                 self._complain(error)

@@ -113,7 +113,7 @@ class Follower:
                 if held and (is_full or span.last - held[0].first >= ENTRIES_MAX):
                     yield _joined(held)
                 held.append(span)
-        except (Gap, Unreadable):
+        except Gap, Unreadable:
             if held:
                 yield _joined(held)
             raise

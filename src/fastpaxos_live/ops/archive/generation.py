@@ -5,7 +5,7 @@ from collections.abc import Callable, Iterable, Iterator
 from concurrent.futures import Future
 from contextlib import closing, suppress
 from itertools import count, islice
-from typing import Any, NamedTuple, TypeVar
+from typing import Any, NamedTuple
 
 import msgspec
 
@@ -20,9 +20,6 @@ from . import objects
 from .objects import BASES, ENTRIES_MAX, HEAD_BYTES, ID, NUMBER, About, Damaged, Head, Missing, name_of, roots_among
 from .store import Store
 from .threads import Pool
-
-T = TypeVar("T")
-R = TypeVar("R")
 
 READ_AHEAD = 4  # objects that are fetched while one is applied
 MANY_AHEAD, SMALL_BYTES = 64, 128 << 10  # the same for objects up to that size: a quiet cell has one each second
@@ -41,7 +38,7 @@ class Note(NamedTuple):
         return Base(self.head.last, self.head.time_ms, 0, f"{BASES}/{name_of(self.head.last)}", self.about.size)
 
 
-def fetched(fetch: Callable[[T], R], items: Iterable[T], ahead: int = READ_AHEAD) -> Iterator["Future[R]"]:
+def fetched[T, R](fetch: Callable[[T], R], items: Iterable[T], ahead: int = READ_AHEAD) -> Iterator[Future[R]]:
     """Yield the result for each item, in order, while threads fetch the next ones."""
     pool, waiting = Pool(ahead), deque[Future[R]]()
     try:
@@ -149,7 +146,7 @@ class Generation:
             raise Damaged(f"{head.name} has other entries than its header says")
         return head, span
 
-    def fetch_spans(self, firsts: Iterable[int]) -> Iterator["Future[tuple[Head, Span]]"]:
+    def fetch_spans(self, firsts: Iterable[int]) -> Iterator[Future[tuple[Head, Span]]]:
         """Yield these objects of the log, in that order, in bounded memory.
 
         A name does not tell the size. So many threads read only a beginning, and a few read the large objects again.
@@ -178,7 +175,7 @@ class Generation:
         return self._span(first, data) if len(data) < SMALL_BYTES else None
 
     # --- as a source
-    def open_base(self, base: Base) -> "_BaseFile":
+    def open_base(self, base: Base) -> _BaseFile:
         return _BaseFile(self.store, self.path(base.name))
 
     def spans(self, base: Base, handle: Handle | None, progress: Progress) -> Iterator[Span]:

@@ -20,7 +20,7 @@ class Pool:
         most = size if limit == resource.RLIM_INFINITY else max(1, limit // (SHARE * THREAD_BYTES))
         self._threads = ThreadPoolExecutor(min(size, most))
 
-    def submit(self, work: Callable[[T], R], item: T) -> "Future[R]":
+    def submit(self, work: Callable[[T], R], item: T) -> Future[R]:
         try:
             return self._threads.submit(work, item)
         except RuntimeError:  # no thread can start; after the shutdown, each further call ends here, too

@@ -115,7 +115,7 @@ class Upkeep:
         past = past_at(parse_address(offer.member.admin), self._cell.login, 2 * TIMEOUT_S)  # a reader of its own
         try:
             note = copy_base(self.generation, past, base, follows_gap, go_on, self._origin, self.note)
-        except (BadBase, Damaged):
+        except BadBase, Damaged:
             self._bad_bases.add((offer.member.name, base.instance))
             raise
         self.note, self.log_bytes, self._needed = note, 0, None

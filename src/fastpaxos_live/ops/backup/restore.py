@@ -66,7 +66,7 @@ class Destination(NamedTuple):
     replica: ReplicaConfig | None = None
 
     @classmethod
-    def in_directory(cls, data: Path, replicas: int | None, port: int | None) -> "Destination":
+    def in_directory(cls, data: Path, replicas: int | None, port: int | None) -> Destination:
         """Return the directory of `up`, whose cell must fit the options."""
         if not os.path.lexists(data):
             return cls(data, None)

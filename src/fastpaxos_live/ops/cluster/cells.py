@@ -61,7 +61,7 @@ class Remote(RemoteCell):
         self._identified: Address | None = None  # the last replica that was no stranger
 
     @classmethod
-    def at(cls, text: str, login: Login | None = None) -> "Remote":
+    def at(cls, text: str, login: Login | None = None) -> Remote:
         """Return the cell of the first replica that answers at these addresses. Also raises InputError."""
         with closing(Asker(login=login)) as asker:
             info = asker.ask_any(text)
@@ -69,7 +69,7 @@ class Remote(RemoteCell):
         return cls.around(info, login)
 
     @classmethod
-    def around(cls, info: Info, login: Login | None = None) -> "Remote":
+    def around(cls, info: Info, login: Login | None = None) -> Remote:
         """Return the cell of the replica with this INFO, with a view."""
         cell = cls(int(info["cell_id"], 16), str(info["cell"]), [member.client for member in members_of(info)], login)
         cell.named = info
@@ -77,7 +77,7 @@ class Remote(RemoteCell):
         return cell
 
     @classmethod
-    def of(cls, cell: Cell, login: Login | None = None) -> "Remote":
+    def of(cls, cell: Cell, login: Login | None = None) -> Remote:
         """Return a cell that a map names, without a view."""
         return cls(cell.id, cell.name, [parse_address(member.client) for member in cell.members], login)
 

@@ -175,7 +175,7 @@ class Join:
             return password_at(parse_path(text, "file", SETTING, self.config.absolute().parent))
         return None
 
-    def _enter(self, remote: "Remote", written: CellConfig | None, data: Path, *, is_used: bool) -> Told:
+    def _enter(self, remote: Remote, written: CellConfig | None, data: Path, *, is_used: bool) -> Told:
         # Returns what the cell tells once it has this replica.
         told = _ask(remote)
         own, present = self._own_seat(told, written), told.seats.get(self.name)
@@ -260,7 +260,7 @@ class Join:
         return replace(cell, is_managed=True, secret_setting=cell.secret_setting if self.config else "--secret-file")
 
 
-def _ask(remote: "Remote") -> Told:
+def _ask(remote: Remote) -> Told:
     def attempt() -> dict[str, Any]:
         remote.members()
         reply: dict[str, Any] = json.loads(remote.send("FPL.MEMBER", "CELL"))

@@ -1,13 +1,10 @@
 """Keys travel in batches if they are short, and else one by one."""
 
 from collections.abc import Iterable, Iterator
-from typing import TypeVar
 
 from ...disk.snapshots import Entry
 from ...disk.tools.dumps._dumps import Batch as Batch
 from .compound import Compound, Items
-
-T = TypeVar("T")
 
 
 def count_of(found: object) -> int:
@@ -23,7 +20,7 @@ def keys_of(batch: Batch) -> list[Entry | Compound]:
         for key, type, value, deadline in batch.rows()]
 
 
-def singly(keys: Iterable[Batch | T]) -> Iterator[Entry | Compound | T]:
+def singly[T](keys: Iterable[Batch | T]) -> Iterator[Entry | Compound | T]:
     """Yield all keys one by one."""
     for found in keys:
         if isinstance(found, Batch):

@@ -74,7 +74,7 @@ def _demands_password(anonymous: redis.Redis) -> bool | None:
     try:
         with closing(anonymous):
             anonymous.ping()
-    except (redis.AuthenticationError, redis.exceptions.NoPermissionError):
+    except redis.AuthenticationError, redis.exceptions.NoPermissionError:
         return True
     except redis.RedisError:
         return None

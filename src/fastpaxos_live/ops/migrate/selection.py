@@ -20,7 +20,7 @@ class Selection:
     databases: Mapping[int, int] = field(default_factory=dict)  # the new number of each wanted one; no two are equal
 
     @classmethod
-    def of(cls, match: Iterable[str] | None, exclude: Iterable[str] | None, db: Iterable[str] | None) -> "Selection":
+    def of(cls, match: Iterable[str] | None, exclude: Iterable[str] | None, db: Iterable[str] | None) -> Selection:
         """Read the options. Their order does not count, not even for `repr`. Raises InputError."""
         return cls(_patterns("--match", match or ()), _patterns("--exclude", exclude or ()), _databases(db or ()))
 
@@ -44,7 +44,7 @@ class Selection:
         """Return whether a key of the source is wanted."""
         return self.database_for(database) is not None and self.patterns.has(key)
 
-    def at_target(self) -> "Selection":
+    def at_target(self) -> Selection:
         """Return the selection that finds the same keys after they were copied."""
         return replace(self, databases={number: number for number in sorted(self.databases.values())})
 

@@ -26,7 +26,7 @@ class Node:
     """A function as called from its parents. Its children are keyed by name and kind."""
 
     samples: int = 0
-    children: defaultdict[tuple[str, str], "Node"] = field(default_factory=lambda: defaultdict(Node))
+    children: defaultdict[tuple[str, str], Node] = field(default_factory=lambda: defaultdict(Node))
 
     def add(self, stack: Iterable[tuple[str, str]], samples: int) -> None:
         """Count samples of a stack below this function."""

@@ -59,7 +59,7 @@ def find_py_spy() -> str:
     return found
 
 
-def launch_traceable(command: list[str], **options: Any) -> "subprocess.Popen[bytes]":
+def launch_traceable(command: list[str], **options: Any) -> subprocess.Popen[bytes]:
     """Start a process that this one's other children may sample. Under Yama, as on Ubuntu, only root could."""
     prctl, parent = ctypes.CDLL(None).prctl, ctypes.c_ulong(os.getpid())
     return subprocess.Popen(command, preexec_fn=lambda: prctl(PR_SET_PTRACER, parent, 0, 0, 0), **options)

@@ -2,14 +2,11 @@
 
 import time
 from collections.abc import Callable
-from typing import TypeVar
 
 import redis
 
 from .. import feedback
 from ..errors import CommandFailed
-
-T = TypeVar("T")
 
 PATIENCE_S = 30.0
 POLL_S = 0.2
@@ -21,7 +18,7 @@ class NotYet(CommandFailed):
     """A later attempt may succeed."""
 
 
-def retried(attempt: Callable[[], T], between: Callable[[Exception], object], patience_s: float = PATIENCE_S) -> T:
+def retried[T](attempt: Callable[[], T], between: Callable[[Exception], object], patience_s: float = PATIENCE_S) -> T:
     """Return the result of the first attempt that neither raises NotYet nor loses its connection.
 
     `between` gets each failure, and prepares the next attempt. The patience counts from the first failure, since a

@@ -35,7 +35,7 @@ class Start(NamedTuple):
 
         return Replay(self.past, self.base, progress)
 
-    def is_no_better(self, failed: "Start", error: Exception) -> bool:
+    def is_no_better(self, failed: Start, error: Exception) -> bool:
         """Return whether this would end at the same place of the same log as a start that has failed."""
         return self.past is failed.past and self.base <= failed.base and not isinstance(error, BadBase)
 

@@ -40,7 +40,7 @@ def versions_in(part: Batch | Entry) -> list[int]:
     return part.versions() if isinstance(part, Batch) else [max(part.version, 1)]
 
 
-def sorted_out(part: P, labels: Iterable[object]) -> tuple[list[P], list[P]]:
+def sorted_out[P: Part | Packed](part: P, labels: Iterable[object]) -> tuple[list[P], list[P]]:
     """Return the keys whose labels are true, and the others."""
     found: dict[bool, Any] = part.split(map(bool, labels)) if isinstance(part, Batch) else {all(labels): part}
     return [found[True]] if True in found else [], [found[False]] if False in found else []

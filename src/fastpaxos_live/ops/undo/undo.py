@@ -2,7 +2,7 @@
 
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import closing, suppress
-from typing import NamedTuple, TypeVar
+from typing import NamedTuple
 
 import redis
 
@@ -35,8 +35,6 @@ from .keys import Outcomes, Writer, versions_in
 from .selection import BATCH_BYTES, BATCH_KEYS, RECORD_BYTES, Selection, groups
 
 __all__ = ["BATCH_BYTES", "BATCH_KEYS", "RECORD_BYTES", "Report", "Selection", "State", "archives_at", "bring_back"]
-
-T = TypeVar("T")
 
 
 class State(NamedTuple):
@@ -118,7 +116,7 @@ def bring_back_deleted(
     return Report([], outcomes, evicted, () if is_of_one else _missing([slots for _, slots in found]), periods)
 
 
-def _writing(
+def _writing[T](
     named: History, selection: Selection, replaces: bool, is_dry: bool, one_cell: bool, work: Callable[[Writer], T]
 ) -> tuple[T, Outcomes, int]:
     # Returns the result of the work, its outcomes, and the number of keys that were evicted meanwhile.

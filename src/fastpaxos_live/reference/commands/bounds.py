@@ -58,7 +58,7 @@ class Growth:
         self.places: dict[int, Grown] = {}  # by the bucket of the key
         self.gains = Gains()  # of collections
 
-    def note(self, all: Databases, operation: bytes, growths: Sequence["Growth"]) -> None:
+    def note(self, all: Databases, operation: bytes, growths: Sequence[Growth]) -> None:
         """Note a write. `growths` covers all writes that can be applied before it, and includes this object."""
         if op_code(operation, 0) == spec.OP_SESSION:
             [(id, write)] = op_decode(operation, 0).items
@@ -68,7 +68,7 @@ class Growth:
             if not is_read(op_code(part, 0)):
                 self._note(all, part, growths)
 
-    def _note(self, all: Databases, part: bytes, growths: Sequence["Growth"]) -> None:
+    def _note(self, all: Databases, part: bytes, growths: Sequence[Growth]) -> None:
         opcode = op_code(part, 0)
         self.largest = max(self.largest, REAL_BYTES_MAX if opcode in spec.MAKES_REAL else len(part))
         needs_memory = opcode in spec.NEEDS_MEMORY
@@ -104,7 +104,7 @@ class Growth:
         before = self.places.get(place, Grown())
         self.places[place] = Grown(max(before.made, made), before.appended + appended)
 
-    def join(self, more: "Growth") -> None:
+    def join(self, more: Growth) -> None:
         """Add the growth of other writes."""
         self.memory += more.memory
         self.keys += more.keys

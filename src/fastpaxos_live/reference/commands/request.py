@@ -56,7 +56,7 @@ class Command(NamedTuple):
     """A row of the core's command table; `Core` in spec/commands.py explains opcode, flags and arg."""
 
     arity: int  # number of arguments with the name; negative: at least that many
-    encode: Callable[["Request"], Encoded]
+    encode: Callable[[Request], Encoded]
     opcode: int = 0
     flags: int = 0
     arg: int = 0

@@ -61,7 +61,7 @@ class Gains:
         self.places[place] = Gain(*(min(number, GAINED_MAX) for number in after))
         self.longest = max(self.longest, longest)
 
-    def join(self, more: "Gains") -> None:
+    def join(self, more: Gains) -> None:
         """Add the gains of other writes."""
         for place, gain in more.places.items():
             self.add(place, gain, more.longest)

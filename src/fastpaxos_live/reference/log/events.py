@@ -70,7 +70,7 @@ class Held(NamedTuple):
     to: int  # a replica, a set of replicas, or this replica for its machines
     message: M.Message
 
-    def covers(self, earlier: "Held", durable: int) -> bool:
+    def covers(self, earlier: Held, durable: int) -> bool:
         """Return whether this is an ACK that makes an earlier one needless, once that group is durable."""
         m, before = self.message, earlier.message
         return (

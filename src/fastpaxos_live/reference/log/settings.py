@@ -42,7 +42,7 @@ class LogSettings:
         return size // self.long_frame_bytes * STORING_US
 
     @classmethod
-    def of(cls, config: dict) -> "LogSettings":
+    def of(cls, config: dict) -> LogSettings:
         """Return the log's part of a replica's settings."""
         return cls(**{field.name: config[field.name] for field in fields(cls) if field.name in config})
 

@@ -215,7 +215,7 @@ class AwaitedKey:
 
     database: int
     name: bytes
-    lines: dict["Line", None] = field(default_factory=dict)
+    lines: dict[Line, None] = field(default_factory=dict)
     changed_at: int = 0  # the tick of its last change
     offered: int = 0  # elements that writes of the open batch add, and for which nobody was woken yet
     joined_by: int = 0  # the serial of its newest waiter
@@ -231,8 +231,8 @@ class Line:
     key: AwaitedKey
     awaits: int  # AWAITS_LIST and so on
     group: bytes
-    waiters: dict["Waiter", None] = field(default_factory=dict)
-    hints: dict["Waiter", None] = field(default_factory=dict, kw_only=True)  # the waiters of other replicas
+    waiters: dict[Waiter, None] = field(default_factory=dict)
+    hints: dict[Waiter, None] = field(default_factory=dict, kw_only=True)  # the waiters of other replicas
     empty_at: int = 0  # no change up to this tick has left anything for them
     woken: int = 0  # of the waiters, those whose tries have no outcome yet
     round: int = 0  # the `Waiters._round` in which the first of these was woken
@@ -244,7 +244,7 @@ class Line:
 class Waiter:
     """A blocking request of a client of this replica, or the hint of a forwarded one."""
 
-    client: "Client"
+    client: Client
     serial: int
     timeout_ms: int  # 0: none
     caching: int  # of the client, when the request came
@@ -343,7 +343,7 @@ class Client:
     pending: int = 0  # hooks that have not run yet
     hooked_bytes: int = 0  # upper bound of their replies, without those of writes that return no value
     hooked_reads: int = 0  # reads hooked since the last time without hooks
-    batch: "Batch | None" = None  # the batch with its last hook; None without hooks
+    batch: Batch | None = None  # the batch with its last hook; None without hooks
     last_reply: bytes = b""  # a protocol error, to be sent after the replies to all earlier requests
     # Its held replies (held.py).
     round: int = field(default=0, kw_only=True)  # of confirmation, which they need; 0: they are confirmed

@@ -39,7 +39,7 @@ class Taken(NamedTuple):
 
     place: Place
     entry: Entry
-    part: "Part"
+    part: Part
 
 
 class Step(NamedTuple):

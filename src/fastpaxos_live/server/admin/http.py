@@ -101,7 +101,7 @@ class Download(NamedTuple):
     instance_max: int  # that of the users which allowed it: a snapshot from a peer is ahead of them until the restart
 
 
-_Reply = bytes | Awaitable[bytes] | Download | AsyncGenerator[bytes, None]
+_Reply = bytes | Awaitable[bytes] | Download | AsyncGenerator[bytes]
 
 
 async def read_request(loop: asyncio.AbstractEventLoop, sock: socket.socket | Stream) -> Request:
@@ -173,7 +173,7 @@ async def send_snapshot(
     return True
 
 
-async def _send_parts(stream: Stream, parts: AsyncGenerator[bytes, None]) -> None:
+async def _send_parts(stream: Stream, parts: AsyncGenerator[bytes]) -> None:
     async with aclosing(parts):
         await stream.sendall(b"HTTP/1.1 200 OK\r\nContent-Type: application/octet-stream\r\nConnection: close\r\n\r\n")
         async for part in parts:
@@ -354,7 +354,7 @@ class Admin(HttpServer):
             answer = 403, f"the Host header names another host: use http://{self.me.admin}, or an IP address\n"
         return response(answer, allowed, with_body=request.method != "HEAD")
 
-    async def _from_memory(self) -> AsyncGenerator[bytes, None]:
+    async def _from_memory(self) -> AsyncGenerator[bytes]:
         async with aclosing(live_snapshot(self.replica, self.saving, self.cell.id)) as parts:
             async for part in parts:
                 yield part

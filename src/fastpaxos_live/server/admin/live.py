@@ -26,7 +26,7 @@ class _Pipe(bytearray):
         pass
 
 
-async def live_snapshot(replica: ReplicaDriver, saving: Saving, cell_id: int) -> AsyncGenerator[bytes, None]:
+async def live_snapshot(replica: ReplicaDriver, saving: Saving, cell_id: int) -> AsyncGenerator[bytes]:
     """Yield the parts of a new snapshot. If it can't be completed, it lacks its end, which each reader notices."""
     while saving.busy or (begun := replica.begin_snapshot()) is None:  # a replica has one at a time
         await asyncio.sleep(POLL_S)

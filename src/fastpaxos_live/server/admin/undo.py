@@ -32,7 +32,7 @@ def _file_in(path: str) -> str:
     return kept.former if (kept := undo_name(name)) else name
 
 
-def body_of(context: Context, path: str) -> AsyncGenerator[bytes, None] | None:
+def body_of(context: Context, path: str) -> AsyncGenerator[bytes] | None:
     """Return the body for a path, or None if there is no such path. That of a file which has gone is empty."""
     if path == PATH:
         return _manifest(context)
@@ -45,7 +45,7 @@ def body_of(context: Context, path: str) -> AsyncGenerator[bytes, None] | None:
     return _block(context.data_dir.directory, context.data_dir.meta.disk_id, name, int(found[2]))
 
 
-async def _manifest(context: Context) -> AsyncGenerator[bytes, None]:
+async def _manifest(context: Context) -> AsyncGenerator[bytes]:
     replica, data_dir = context.replica, context.data_dir
     applied, until = replica.delivered(), time.monotonic() + DURABLE_S
     while not replica.keeps(applied) and time.monotonic() < until:
@@ -68,7 +68,7 @@ def _steady_inventory(directory: Directory, meta: Meta) -> Inventory:
     return files
 
 
-async def _block(directory: Directory, disk_id: int, name: str, number: int) -> AsyncGenerator[bytes, None]:
+async def _block(directory: Directory, disk_id: int, name: str, number: int) -> AsyncGenerator[bytes]:
     def read(name: str) -> bytes:
         with closing(directory.open(name)) as file:
             return file.pread(BLOCK_BYTES, number * BLOCK_BYTES)

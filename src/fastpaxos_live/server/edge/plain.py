@@ -204,7 +204,7 @@ class Edge:
         self.replica.close_client(conn)
         self.hooks.on_close(conn)
 
-    def forget_peer(self, link: "Peer") -> None:
+    def forget_peer(self, link: Peer) -> None:
         """Handle the end of a peer's connection, unless a newer one has replaced it."""
         if self._links.get((link.peer, link.channel)) is link:
             del self._links[link.peer, link.channel]
@@ -212,7 +212,7 @@ class Edge:
             self.replica.close_peer(link.peer, link.channel)
             self.hooks.on_peer_lost(link.peer, link.channel, link.refused)
 
-    def _connect(self, protocol: "Connection", sock: socket, session: Session | None) -> None:
+    def _connect(self, protocol: Connection, sock: socket, session: Session | None) -> None:
         protocol.session = session
 
         async def connect() -> None:

@@ -33,7 +33,7 @@ def level_to_raise(cell: CellConfig, name: str) -> int:
             meta = read_meta(directory)
             votes_alone = is_recovered(meta.generation) and not meta.lives
             is_due = meta.cell_id == cell.id and meta.level < LEVEL_MIN and not votes_alone and has_entries(directory)
-    except (DataDirError, LostState, OSError):
+    except DataDirError, LostState, OSError:
         return 0  # the start names the cause, or rebuilds
     return meta.level if is_due and len(cell.replicas) > 1 else 0
 

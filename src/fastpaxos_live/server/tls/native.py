@@ -24,7 +24,7 @@ FUNCTIONS = (  # in the order of `OpenSsl` in edge/tls.pxi
     "SSL_read", "SSL_write", "SSL_want", "SSL_has_pending", "SSL_get_shutdown", "SSL_get_rbio", "SSL_get_wbio",
     "BIO_read", "BIO_write", "BIO_ctrl_pending", "ERR_clear_error",
 )  # fmt: skip
-NEWEST_KNOWN = 3, 14
+NEWEST_KNOWN = 3, 15
 # `PySSLSocket` in Modules/_ssl.c begins with these pointers.
 _SOCKET, _SSL, _CONTEXT = range(3)
 _SSL_CTX = 0  # and `PySSLContext` with this one

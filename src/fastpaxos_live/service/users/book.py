@@ -248,7 +248,7 @@ class Book(Struct, array_like=True):
     settings: dict[str, str] = {}
 
     @classmethod
-    def of(cls, rest: bytes) -> "Book":
+    def of(cls, rest: bytes) -> Book:
         """Return a new copy of the users in a table, from the part that no core reads."""
         return msgspec.msgpack.decode(rest, type=cls) if rest else cls()
 

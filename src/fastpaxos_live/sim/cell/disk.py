@@ -32,7 +32,7 @@ class SimFile:
 
     __slots__ = ("data", "removed", "unreadable", "_dirty", "_disk", "_inode", "_lost", "_size")
 
-    def __init__(self, disk: "Disk") -> None:
+    def __init__(self, disk: Disk) -> None:
         self._disk = disk
         self._inode = disk.inodes = disk.inodes + 1
         self.data = bytearray()  # content that a read returns
@@ -179,7 +179,7 @@ class SimFile:
         self._size = len(data)
 
 
-def kept_lease_us(disk: "Disk") -> int:
+def kept_lease_us(disk: Disk) -> int:
     """Return how long grants may last (us) according to the directory, which counts, not the process's memory."""
     return _lease_us(bytes(disk.files["meta.json"].data))
 

@@ -79,7 +79,7 @@ class Handshakes:
         return hello._replace(
             incarnation=incarnation, disk_id=notes.disk_id, past=notes.past(), level_max=notes.log.levels().supported)
 
-    def impostor(self, hello: Hello, key: bytes | None = None) -> "Impostor":
+    def impostor(self, hello: Hello, key: bytes | None = None) -> Impostor:
         """Return a process that claims to be `hello`; without a key it has the cell's."""
         return Impostor(hello, key or self.terms.key, self._nonce())
 

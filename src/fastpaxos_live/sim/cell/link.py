@@ -17,16 +17,16 @@ class Client(Protocol):
     """The client at the end of a connection."""
 
     id: int
-    link: "Link | None"  # the current one
+    link: Link | None  # the current one
     asked: deque[Request]  # not answered yet
 
     @property
     def world(self) -> Networked: ...
 
-    def on_data(self, link: "Link", data: bytes) -> None:
+    def on_data(self, link: Link, data: bytes) -> None:
         """Take bytes from the replica."""
 
-    def on_closed(self, link: "Link") -> None:
+    def on_closed(self, link: Link) -> None:
         """Handle the end of a connection: the replica closed it, died or was not there."""
 
 

@@ -59,7 +59,7 @@ STOP_POLL_US = 1000  # between two checks whether a replica that stops has finis
 class Nodes(Cell, Protocol):
     """A run with its nodes."""
 
-    nodes: list["Node"]  # by number, from 1
+    nodes: list[Node]  # by number, from 1
 
 
 class Node:
@@ -626,7 +626,7 @@ class Node:
             if not world.faulty or world.random.random() < 0.8:  # else the client has to notice by itself
                 world.after(world.network.delay(), link.client.on_closed, link)
 
-    def die_sending(self, outputs: int, then: Callable[["Node"], None]) -> None:
+    def die_sending(self, outputs: int, then: Callable[[Node], None]) -> None:
         """Let the process die after `outputs` more outputs of its turns, and then call `then`."""
         self.dying = outputs, then
 

@@ -79,7 +79,7 @@ class Site:
 
 @dataclass(eq=False)
 class _Link:
-    ends: dict["Server", tuple[int, int]]  # the peer and the channel, as each end knows it
+    ends: dict[Server, tuple[int, int]]  # the peer and the channel, as each end knows it
     is_open: bool = True
 
 
@@ -90,8 +90,8 @@ class Server:
     site: Site
     seat: Seat  # its name, and the only addresses at which it can be reached
     file: File
-    on_end: Callable[["Server", Fatal], None]
-    on_reply: Callable[["Server", int, bytes], None]
+    on_end: Callable[[Server, Fatal], None]
+    on_reply: Callable[[Server, int, bytes], None]
     disk: Disk = field(default_factory=lambda: Disk("data"))
     has_joined: bool = False  # it starts with --join, and not with --new
     told: Membership | None = None  # by the cell, at its first start with --join
@@ -228,7 +228,7 @@ class Server:
                         self._call(other, peer, channel)
         self.site.at(self.site.now + DIAL_US, self._dial_all, host, round + 1)
 
-    def _call(self, other: "Server", peer: int, channel: int) -> None:
+    def _call(self, other: Server, peer: int, channel: int) -> None:
         nonce = partial(self.site.random.randbytes, NONCE_BYTES)
         ends = self.greeter.call(peer, channel, next(self._calls), nonce()), other.greeter.answer(nonce())
         said, turn = ends[0].begin(), 1

@@ -35,7 +35,7 @@ class Cursor(NamedTuple):
     number: int
 
     @classmethod
-    def parse(cls, text: bytes) -> "Cursor":
+    def parse(cls, text: bytes) -> Cursor:
         return cls(*map(int, text.split(b"-")))
 
     def text(self) -> bytes:

@@ -11,13 +11,13 @@ if TYPE_CHECKING:
 PLANNED = {"transfer", "restart_master"}
 
 
-def is_undisturbed(world: "World") -> bool:
+def is_undisturbed(world: World) -> bool:
     """Return whether the cell has a master, and nothing but planned hand-overs has happened to it."""
     faults = world.plan.faults.keys()
     return bool(faults) and faults <= PLANNED and world.faulty and bool(world.elected)
 
 
-def check_unnoticed(world: "World", link: "Link", what: str) -> None:
+def check_unnoticed(world: World, link: Link, what: str) -> None:
     """Raise Violation unless the client of this connection may meet that trouble."""
     if not is_undisturbed(world) or link.opened_at <= world.elected[0][0] and not link.successes:
         return

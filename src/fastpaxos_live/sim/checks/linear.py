@@ -58,18 +58,18 @@ class Operation:
     value: bytes = b""  # written or appended
     number: int = 0  # microseconds to live, or an increment
     client: int = 0
-    before: "Operation | None" = None  # the previous one on this key by the same connection
+    before: Operation | None = None  # the previous one on this key by the same connection
     answered: int = FOREVER  # FOREVER: the outcome is unknown
     failed: bool = False  # definitely not applied
     result: object = None  # the answer: bytes, int, None or OK
-    ways: tuple[tuple["Operation", ...], ...] = ()  # for a MultiOp: the parts of each outcome that is possible
+    ways: tuple[tuple[Operation, ...], ...] = ()  # for a MultiOp: the parts of each outcome that is possible
     index: int = field(default=-1, repr=False)  # place among its key's operations
 
     def is_idle(self) -> bool:
         """Return whether it changes nothing in any state if it changes nothing in one where its result fits."""
         return self.kind not in (Kind.MULTIOP, Kind.FLUSHALL) or all(part.kind in READS for part in self.single())
 
-    def single(self) -> Iterator["Operation"]:
+    def single(self) -> Iterator[Operation]:
         """Yield itself, or all parts of a MultiOp."""
         if self.kind == Kind.MULTIOP:
             for parts in self.ways:
@@ -220,13 +220,13 @@ class Search:
                 raise GaveUp(f"gave up after {self.states} states: {self._explain()}")
         return self._explain()
 
-    def _push(self, place: "Place", guess: int) -> None:
+    def _push(self, place: Place, guess: int) -> None:
         # The best place goes first: the one with many operations done and few guesses. Among equals, the newest.
         self.order -= 1
         cost = GUESS_COST * (place.used.bit_count() + guess) - place.done.bit_count()
         heappush(self.heap, (cost, self.order, guess, place))
 
-    def _is_new(self, place: "Place") -> bool:
+    def _is_new(self, place: Place) -> bool:
         # The same result with fewer operations of unknown outcome is at least as good.
         used = self.tried.setdefault((place.done, place.state, place.guessed), [])
         if any(before & ~place.used == 0 for before in used):
@@ -237,7 +237,7 @@ class Search:
             self.best = place
         return True
 
-    def _candidates(self, place: "Place") -> tuple[list[Operation], int]:
+    def _candidates(self, place: Place) -> tuple[list[Operation], int]:
         # Returns the answered operations that may come next, the one answered first in front, and the time until which
         # others may have been sent.
         found = []
@@ -253,7 +253,7 @@ class Search:
         found.sort(key=lambda op: op.answered)
         return found, limit
 
-    def _moves(self, place: "Place") -> tuple[list["Place"], bool]:
+    def _moves(self, place: Place) -> tuple[list[Place], bool]:
         # Returns the places after the answered operations that may come next, the last operation first, and whether
         # nothing is lost by doing one of them at once: then it is the only one.
         moves = []
@@ -267,7 +267,7 @@ class Search:
         moves.reverse()
         return moves, False
 
-    def _guesses(self, place: "Place") -> list["Place"]:
+    def _guesses(self, place: Place) -> list[Place]:
         # An operation of unknown outcome may have happened here. Those whose effect the next answer may show come last,
         # which means that they are tried first.
         candidates, limit = self._candidates(place)
@@ -372,7 +372,7 @@ class Place:
     state: State
     guessed: bool  # the last one was of unknown outcome
 
-    def answered(self, op: Operation, state: State) -> "Place":
+    def answered(self, op: Operation, state: State) -> Place:
         """Return the place after an answered operation."""
         done = self.done | 1 << op.index
         lowest = self.lowest
@@ -380,7 +380,7 @@ class Place:
             lowest += 1
         return Place(lowest, done, self.used, state, False)
 
-    def guess(self, op: Operation, state: State) -> "Place":
+    def guess(self, op: Operation, state: State) -> Place:
         """Return the place after an operation of unknown outcome."""
         return Place(self.lowest, self.done, self.used | 1 << op.index, state, True)
 

@@ -24,7 +24,7 @@ TRIPS = 6  # over a link and to a disk: from the master, with three promises, fr
 class _Writer:
     """A client that sends one request. Its reply may be a time-out, so the replicas' keys show the result."""
 
-    def __init__(self, world: "World", node: "Node", request: bytes) -> None:
+    def __init__(self, world: World, node: Node, request: bytes) -> None:
         self.world, self.id = world, 0
         self.asked: deque[Request] = deque()
         self.link: Link | None = Link(self, node)
@@ -38,7 +38,7 @@ class _Writer:
         self.link = None
 
 
-def check_long_entry(world: "World", advance: Callable[[int], None]) -> None:
+def check_long_entry(world: World, advance: Callable[[int], None]) -> None:
     """Write a long value in a sound cell with slow links and disks. In half of the runs, kill the master meanwhile."""
     plan, random = world.plan, Random(f"{world.seed} long entry")
     voters = [world.nodes[id] for id in world.members.voters]
@@ -70,7 +70,7 @@ def check_long_entry(world: "World", advance: Callable[[int], None]) -> None:
     world.network.unslow(pairs)
 
 
-def _is_done(voters: list["Node"], wanted: bytes | None) -> bool:
+def _is_done(voters: list[Node], wanted: bytes | None) -> bool:
     master = next((node for node in voters if node.serving), None)
     if master is None or any(node.replica is None for node in voters):
         return False

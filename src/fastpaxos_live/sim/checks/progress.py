@@ -17,7 +17,7 @@ CLOSE_DISTANCES = 4  # a replica has caught up if it lags by at most a lease and
 class Progress:
     """The progress of a cell since this object was made."""
 
-    def __init__(self, world: "World") -> None:
+    def __init__(self, world: World) -> None:
         self._world = world
         self._instance = len(world.check.values)  # applied by then
         self._segments = {node.id: node.writer.durable // world.plan.segment_bytes for node in world.nodes[1:]}  # full
@@ -27,7 +27,7 @@ class Progress:
         nodes = self._world.nodes[1:]
         return next(filter(None, (*map(self._lag, nodes), *map(self._uncompacted, nodes))), None)
 
-    def _lag(self, node: "Node") -> str | None:
+    def _lag(self, node: Node) -> str | None:
         world, plan = self._world, self._world.plan
         if node.replica is None:
             return f"replica {node.id} is down"
@@ -37,7 +37,7 @@ class Progress:
             return f"replica {node.id} has not caught up: it lags by {lag_us / 1e6:.1f} s"
         return None
 
-    def _uncompacted(self, node: "Node") -> str | None:
+    def _uncompacted(self, node: Node) -> str | None:
         plan = self._world.plan
         if node.replica is None or not (plan.snapshot_us or plan.snapshot_log_bytes or plan.disk_bytes):
             return None

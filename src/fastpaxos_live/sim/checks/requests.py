@@ -92,7 +92,7 @@ class Command(NamedTuple):
 
     words: list[str | bytes]
     weight: int  # how often it is sent
-    fits: Callable[["Request", object], bool]  # may this be the answer, whatever is stored?
+    fits: Callable[[Request, object], bool]  # may this be the answer, whatever is stored?
     opcode: int = 0
     flags: int = 0
     names: frozenset[str] = frozenset()  # the words that are not bytes
@@ -103,7 +103,7 @@ class Command(NamedTuple):
 
 
 def _row(
-    words: str, weight: int, fits: Callable[["Request", object], bool], opcode: int = 0, flags: int = 0
+    words: str, weight: int, fits: Callable[[Request, object], bool], opcode: int = 0, flags: int = 0
 ) -> Command:
     said = [word if word.islower() else word.encode() for word in words.split()]
     return Command(said, weight, fits, opcode, flags, frozenset(filter(str.islower, words.split())))
@@ -128,54 +128,54 @@ def _value(key: bytes, reply: object) -> bool:
     return reply.lstrip(b"-").isdigit() if is_counter(key) else reply.startswith(begin_value(key))
 
 
-def _one_value(request: "Request", reply: object) -> bool:
+def _one_value(request: Request, reply: object) -> bool:
     return _value(request.keys[0], reply)
 
 
-def _all_values(request: "Request", reply: object) -> bool:
+def _all_values(request: Request, reply: object) -> bool:
     return isinstance(reply, list) and len(reply) == len(request.keys) and all(map(_value, request.keys, reply))
 
 
-def _ok(_: "Request", reply: object) -> bool:
+def _ok(_: Request, reply: object) -> bool:
     return reply == OK
 
 
-def _ok_or_none(_: "Request", reply: object) -> bool:
+def _ok_or_none(_: Request, reply: object) -> bool:
     return reply is None or reply == OK
 
 
-def _up_to_all_keys(request: "Request", reply: object) -> bool:
+def _up_to_all_keys(request: Request, reply: object) -> bool:
     return isinstance(reply, int) and 0 <= reply <= len(request.keys)
 
 
-def _yes_or_no(_: "Request", reply: object) -> bool:
+def _yes_or_no(_: Request, reply: object) -> bool:
     return isinstance(reply, int) and 0 <= reply <= 1
 
 
-def _length_with_it(request: "Request", reply: object) -> bool:
+def _length_with_it(request: Request, reply: object) -> bool:
     return isinstance(reply, int) and reply >= len(request.values[0])
 
 
-def _session(_: "Request", reply: object) -> bool:
+def _session(_: Request, reply: object) -> bool:
     return isinstance(reply, bytes) and reply.replace(b"-", b"").isdigit()
 
 
-def _number(_: "Request", reply: object) -> bool:
+def _number(_: Request, reply: object) -> bool:
     return isinstance(reply, int)
 
 
-def _cursor_and_keys(_: "Request", reply: object) -> bool:
+def _cursor_and_keys(_: Request, reply: object) -> bool:
     if not isinstance(reply, list) or len(reply) != 2 or not isinstance(reply[1], list):
         return False
     keys = all(isinstance(key, bytes) and key[:1] in (b"r", b"c", b"a") for key in reply[1])
     return isinstance(reply[0], bytes) and reply[0].isdigit() and keys
 
 
-def _not_a_number(_: "Request", reply: object) -> bool:
+def _not_a_number(_: Request, reply: object) -> bool:
     return reply == NOT_A_NUMBER
 
 
-def _results_and_replies(request: "Request", reply: object) -> bool:
+def _results_and_replies(request: Request, reply: object) -> bool:
     if not isinstance(reply, list) or len(reply) != 2 or not all(isinstance(some, list) for some in reply):
         return False
     parts = request.executed(reply[0])
@@ -183,23 +183,23 @@ def _results_and_replies(request: "Request", reply: object) -> bool:
     return len(answers) == len(parts) and not any(map(Request.misfit, parts, answers))
 
 
-def _not_of_cell(_: "Request", reply: object) -> bool:
+def _not_of_cell(_: Request, reply: object) -> bool:
     return not isinstance(reply, bytes) or not reply.startswith(OF_CELL)
 
 
-def _queued(_: "Request", reply: object) -> bool:
+def _queued(_: Request, reply: object) -> bool:
     return reply == "QUEUED"
 
 
-def _wrong_arity(_: "Request", reply: object) -> bool:
+def _wrong_arity(_: Request, reply: object) -> bool:
     return reply == WRONG_ARITY
 
 
-def _aborted(_: "Request", reply: object) -> bool:
+def _aborted(_: Request, reply: object) -> bool:
     return isinstance(reply, bytes) and reply.startswith(b"EXECABORT ")
 
 
-def _null_or_replies(request: "Request", reply: object) -> bool:
+def _null_or_replies(request: Request, reply: object) -> bool:
     # It is null only if a watched key has changed.
     assert request.parts is not None
     if reply is None:
@@ -284,9 +284,9 @@ EPOCH_PLACE: Final = place_of(-1, b"epoch")  # the epoch is kept as if it were t
 class Parts(NamedTuple):
     """The lists of a MultiOp (PML 5.6): requests that are never sent alone."""
 
-    tests: tuple["Request", ...]
-    then: tuple["Request", ...]
-    otherwise: tuple["Request", ...] = ()
+    tests: tuple[Request, ...]
+    then: tuple[Request, ...]
+    otherwise: tuple[Request, ...] = ()
 
 
 def without_tests(operation: bytes) -> bytes:
@@ -307,7 +307,7 @@ def without_timeout(operation: bytes) -> bytes:
     return operation[: at + 8] + bytes(8) + operation[at + 16 :]
 
 
-def typed(request: "Request", words: Sequence[bytes]) -> "Request":
+def typed(request: Request, words: Sequence[bytes]) -> Request:
     """Give a request of Kind.TYPED its words, which the reference core encodes."""
     kind, request.code = encode(list(words), 2, FOREVER, request.database)
     assert kind < REPLY, (words, request.code)
@@ -388,12 +388,12 @@ class Request:
             return [place_of(self.database, key) for key in self.reply[1]]
         return self.places()
 
-    def executed(self, results: list) -> tuple["Request", ...]:
+    def executed(self, results: list) -> tuple[Request, ...]:
         """Return the parts of a MultiOp that are executed if its tests have these results, with the tests."""
         assert self.parts is not None
         return self.parts.tests + (self.parts.then if all(results) else self.parts.otherwise)
 
-    def answers(self) -> list["Answer"]:
+    def answers(self) -> list[Answer]:
         """Return the requests that were executed, each with its reply: of a MultiOp its parts, else itself."""
         if self.is_refused(self.reply):
             return []
@@ -513,7 +513,7 @@ class Request:
         arg = self.number if "n" in row.names or row.opcode == operations.OP_APPEND else int(self.kind in _BY_ONE)
         return ops.op_encode(row.opcode, row.flags, arg, list(zip(keys, values, strict=True)), self.database)
 
-    def queued(self) -> list["Request"]:
+    def queued(self) -> list[Request]:
         """Return the requests that must come directly before an EXEC."""
         assert self.parts is not None
         begin, said = altered(self, kind=Kind.MULTI, parts=None), [part.words() for part in self.parts.then]

@@ -19,7 +19,7 @@ BOOST_LEASES_MAX = 5  # if boosts are rarer, no check waits for one
 STAY_SYNCS = 5  # for which that must then stay
 
 
-def _clock_ms(node: "Node") -> int:
+def _clock_ms(node: Node) -> int:
     clock = node.replica.cell_clock()
     return int(clock.base_ms + (node.boot_us() - clock.base_us) // 1000)
 
@@ -41,7 +41,7 @@ class _Mastership(NamedTuple):
 class TimeCheck:
     """A relative deadline lasts its time, and the cell's time follows a majority of the wall clocks."""
 
-    def __init__(self, world: "World") -> None:
+    def __init__(self, world: World) -> None:
         self._world = world
         self._last: _Mastership | None = None
         self._clocks: dict[int, CellClock] = {}  # by replica, as of its last election or catch-up
@@ -49,7 +49,7 @@ class TimeCheck:
         self._kept_ms = 0  # the largest lag at which a client has written; to make it up would shorten its deadlines
         self._may_keep_lag = False  # a master had a reason not to catch up
 
-    def elected(self, master: "Node") -> None:
+    def elected(self, master: Node) -> None:
         """Check that the log time has not jumped, if all processes were there to copy the last master's clock."""
         world, last, status = self._world, self._last, master.replica.status()
         clock_ms, boots = max(_clock_ms(master), status["time_ms"]), [node.boots for node in world.nodes[1:]]
@@ -67,7 +67,7 @@ class TimeCheck:
             if (early_ms := clock_ms - last.clock_ms - passed_ms) > 2 * CLOCK_APART_MS:
                 raise Violation(f"under replica {master.id}, all deadlines end {early_ms} ms early")
 
-    def served(self, master: "Node") -> None:
+    def served(self, master: Node) -> None:
         """Allow a master's clock to make up its lag, unless a client has written by it."""
         if lagging := self._lagging.get(master.id):
             self._note_writes(master, lagging)
@@ -79,7 +79,7 @@ class TimeCheck:
             self._clocks[master.id] = clock
             self._last = self._last._replace(clock_ms=self._last.clock_ms + jump_ms)
 
-    def _note_writes(self, master: "Node", lagging: _Lagging) -> None:
+    def _note_writes(self, master: Node, lagging: _Lagging) -> None:
         # Any write may have a deadline, absolute or not, or begin an idle time.
         status = master.replica.status()
         self._may_keep_lag |= status["clock_relied_on"]
@@ -89,7 +89,7 @@ class TimeCheck:
             del self._lagging[master.id]
             self._kept_ms = max(self._kept_ms, lagging.lag_ms)
 
-    def _lag_ms(self, master: "Node") -> int:
+    def _lag_ms(self, master: Node) -> int:
         return int(WALL_MS + self._world.now // 1000 - _clock_ms(master))
 
     def owed_offset_ms(self) -> int:
@@ -103,7 +103,7 @@ class TimeCheck:
     def _drift_ms(self) -> int:
         return int(2 * self._world.now * self._world.drift_ppm_max // PPM // 1000)
 
-    def _check_kept(self, master: "Node") -> None:
+    def _check_kept(self, master: Node) -> None:
         early_ms = self._kept_ms - self._lag_ms(master)
         allowed_ms = CLOCK_APART_MS + 2 * CLOCK_NEAR_MS + self._drift_ms()
         if self._kept_ms and early_ms > allowed_ms and self._had_right_clocks():
@@ -138,7 +138,7 @@ class TimeCheck:
         return 2 * right > len(clocks) and not world.members.changes and not world.check.chosen.is_blind
 
 
-def check_slow_majority(world: "World", advance: Callable[[int], None]) -> None:
+def check_slow_majority(world: World, advance: Callable[[int], None]) -> None:
     """Slow down the syncs of a majority or more in a sound cell, and end its master. It must get one that stays."""
     plan, random = world.plan, Random(f"{world.seed} slow")
     voters = [world.nodes[id] for id in world.members.voters]
@@ -160,7 +160,7 @@ def check_slow_majority(world: "World", advance: Callable[[int], None]) -> None:
         advance(world.now + plan.lease_us)
 
 
-def _check_unaffected(world: "World", voters: list["Node"], advance: Callable[[int], None]) -> None:
+def _check_unaffected(world: World, voters: list[Node], advance: Callable[[int], None]) -> None:
     # Writes that are never synced don't suffer from slow syncs, so nothing else may.
     if world.plan.loss or not (masters := [node for node in voters if node.serving]):
         return

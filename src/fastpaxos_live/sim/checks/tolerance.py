@@ -37,7 +37,7 @@ def search(voters: Collection[int], sound: Collection[int], cut: Collection[froz
 class ToleranceCheck:
     """Looks at the cell once a lease. It draws nothing, and asks the replicas only while something is broken."""
 
-    def __init__(self, world: "World") -> None:
+    def __init__(self, world: World) -> None:
         self._world = world
         # Each state has a witness that changes when it ends, so two equal looks prove that it has lasted between them.
         self._since: dict[Hashable, int] = {}
@@ -79,7 +79,7 @@ class ToleranceCheck:
     def _true_us(self, us: int) -> int:
         return us * PPM // (PPM - self._world.drift_ppm_max)
 
-    def _troubles(self, node: "Node") -> list[tuple]:
+    def _troubles(self, node: Node) -> list[tuple]:
         if node.replica is None:
             return [("is down", node.boots)]
         writer = node.writer
@@ -92,7 +92,7 @@ class ToleranceCheck:
         return [(what, node.boots, witness) for applies, what, witness in states if applies]
 
     def _compare(
-        self, voters: list["Node"], ids: Collection[int], broken: dict[int, str], cut: set[frozenset[int]]
+        self, voters: list[Node], ids: Collection[int], broken: dict[int, str], cut: set[frozenset[int]]
     ) -> None:
         most = search(ids, [id for id in ids if id not in broken], cut)
         for node in voters:
@@ -104,7 +104,7 @@ class ToleranceCheck:
                 raise Violation(
                     f"replica {node.id} says that the cell tolerates {said} failures, not {most}: {', '.join(facts)}")
 
-    def _answers(self, node: "Node") -> bool:
+    def _answers(self, node: Node) -> bool:
         # Whether its loop could run INFO now, after a turn.
         is_busy = node.turns.in_turn or node.turns.scheduled or node.halted or self._world.now < node.paused_until
         return node.replica is not None and not is_busy
@@ -125,6 +125,6 @@ class ToleranceCheck:
                 return f"replica {node.id} says that the cell tolerates {verdict.tolerated}, not {least}: {causes}"
         return None
 
-    def _is_well(self, node: "Node") -> bool:
+    def _is_well(self, node: Node) -> bool:
         is_sound = node.id not in self._world.broken and not node.damage and not node.writer.lacking
         return is_sound and node.replica is not None

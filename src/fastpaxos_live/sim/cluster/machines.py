@@ -43,7 +43,7 @@ class _CellSite:
 class Machine(Server):
     """A whole cell, with its production agent."""
 
-    def __init__(self, machines: "Machines", id: int) -> None:
+    def __init__(self, machines: Machines, id: int) -> None:
         seat, self._replies = machines.site.new_seat("r1", 1), bytearray()
         site = cast(Site, _CellSite(machines.site, id))
         super().__init__(site, seat, (seat,), self._fail, lambda _, client, reply: self._replies.extend(reply))

@@ -26,7 +26,7 @@ def first_start(ctx: FaultContext) -> str | None:
     return f"replica {node.id}" + ", with an empty disk" * is_wiped
 
 
-def _has_data(node: "Node") -> bool:
+def _has_data(node: Node) -> bool:
     return not node.damage and not node.is_non_voting() and bool(node.world.check.views[node.id].records)
 
 

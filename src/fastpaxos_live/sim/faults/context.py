@@ -12,25 +12,25 @@ if TYPE_CHECKING:
 class FaultContext:
     """A fault of the world, now. It has its own randomness: leaving it out changes no choice of another fault."""
 
-    def __init__(self, world: "World", name: str) -> None:
+    def __init__(self, world: World, name: str) -> None:
         self.world = world
         self.name = name  # kind#number, counted separately for each kind
         self.random = Random(f"{world.seed} {name}")
 
     # --- choices
-    def nodes(self) -> list["Node"]:
+    def nodes(self) -> list[Node]:
         """Return all machines that are installed: voters, learners, and removed ones that are still there."""
         return [node for node in self.world.nodes[1:] if node.is_installed]
 
-    def voters(self) -> list["Node"]:
+    def voters(self) -> list[Node]:
         """Return the voters of the last members entry that is chosen."""
         return [self.world.place(id) for id in self.world.members.voters]
 
-    def master(self) -> "Node | None":
+    def master(self) -> Node | None:
         """Return a replica that believes it serves, if there is one."""
         return next((node for node in self.nodes() if node.serving), None)
 
-    def target(self) -> "Node":
+    def target(self) -> Node:
         """Return a replica: the master in half of the cases, since faults do the most harm there."""
         master = self.master()
         if master is not None and self.random.random() < 0.5:
@@ -41,7 +41,7 @@ class FaultContext:
         """Return a random time (us) between `low` and `high` leases."""
         return int(self.world.plan.lease_us * self.random.uniform(low, high))
 
-    def others(self, node: "Node") -> list["Node"]:
+    def others(self, node: Node) -> list[Node]:
         """Return all replicas except this one."""
         return [other for other in self.nodes() if other is not node]
 
@@ -54,7 +54,7 @@ class FaultContext:
         if self.world.faulty:
             call(*arguments)
 
-    def restart_later(self, node: "Node") -> None:
+    def restart_later(self, node: Node) -> None:
         """Schedule the restart of a node that died, soon or later."""
         low, high = self.random.choice(((0.01, 0.1), (0.1, 1.0), (2.0, 5.0)))
         self.world.after(self.leases(low, high), node.start)
@@ -71,6 +71,6 @@ Fault = Callable[[FaultContext], str | None]
 """Makes a fault and returns a description of it, or None if there was no target."""
 
 
-def both_ways(node: "Node", others: list["Node"]) -> list[tuple[int, int]]:
+def both_ways(node: Node, others: list[Node]) -> list[tuple[int, int]]:
     """Return the pairs to block in order to separate a replica from these others."""
     return [pair for other in others for pair in ((other.id, node.id), (node.id, other.id))]

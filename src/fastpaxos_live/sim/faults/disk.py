@@ -33,46 +33,46 @@ MEET_LEASES = 0.9  # within a lease after its start a replica meets the others, 
 OPERATIONS_MAX = 60  # of a start on a long log
 
 
-def _damageable(ctx: FaultContext) -> "Node | None":
+def _damageable(ctx: FaultContext) -> Node | None:
     # Returns a replica whose disk may be damaged.
     node = ctx.target()
     return node if may_be_damaged(ctx, node) else None
 
 
-def may_be_damaged(ctx: FaultContext, node: "Node") -> bool:
+def may_be_damaged(ctx: FaultContext, node: Node) -> bool:
     """Return whether the others are a majority without this replica, or need not be."""
     members = ctx.world.members
     has_log = not node.is_non_voting() or members.is_learner(node) and node.writer.durable > 0
     return not node.damage and has_log and (ctx.world.plan.doomed or members.may_lose(node))
 
 
-def _victim(ctx: FaultContext) -> "Node | None":
+def _victim(ctx: FaultContext) -> Node | None:
     # Returns a replica whose files can be damaged.
     node = _damageable(ctx)
     return node if node is not None and node.boots else None
 
 
-def _maybe_crash(ctx: FaultContext, node: "Node") -> None:
+def _maybe_crash(ctx: FaultContext, node: Node) -> None:
     # The damage is chosen by now; half of the time it happens while the replica is down.
     if node.replica is not None and ctx.random.random() < 0.5:
         node.crash()
         ctx.restart_later(node)
 
 
-def _mark_damaged(ctx: FaultContext, node: "Node", name: str) -> None:
+def _mark_damaged(ctx: FaultContext, node: Node, name: str) -> None:
     node.damage = ctx.name
     is_prepared = (file_number(name) or 0) * ctx.world.plan.segment_bytes >= node.writer.durable > 0
     if (name == "meta.json" or is_prepared) and node.replica is not None:
         node.sure = False  # a process that runs may write it again, whole
 
 
-def _without_pending_error(ctx: FaultContext) -> "Node | None":
+def _without_pending_error(ctx: FaultContext) -> Node | None:
     node = ctx.target()
     return node if node.disk.trouble is None and not node.refused else None
 
 
 # --- power
-def _cut_power(ctx: FaultContext, node: "Node") -> None:
+def _cut_power(ctx: FaultContext, node: Node) -> None:
     was_running = node.replica is not None and not node.halted
     node.power_off()
     is_exposed = ctx.world.plan.fsync != "always" and node.boots and not node.damage
@@ -82,7 +82,7 @@ def _cut_power(ctx: FaultContext, node: "Node") -> None:
     ctx.restart_later(node)
 
 
-def _has_stopped_cleanly(node: "Node") -> bool:
+def _has_stopped_cleanly(node: Node) -> bool:
     # Then all was synced, and the replica must come back with it. Only the disk can say: a process may have died just
     # after it recorded its stop, or its start.
     if not node.starts:
@@ -140,14 +140,14 @@ def rot(ctx: FaultContext) -> str | None:
     return _flip(ctx, node, file_name(number), SEGMENT_HEADER_BYTES + inside, harms=at < node.writer.durable)
 
 
-def _logs(node: "Node") -> list[str]:
+def _logs(node: Node) -> list[str]:
     # Returns the names of the log's files. Older ones may still be there.
     first = node.data_dir.meta.begins.position // node.world.plan.segment_bytes
     numbers = [number for number in map(file_number, node.disk.names()) if number is not None and number >= first]
     return [file_name(number) for number in sorted(numbers)]
 
 
-def _flip(ctx: FaultContext, node: "Node", name: str, at: int, harms: bool) -> str:
+def _flip(ctx: FaultContext, node: Node, name: str, at: int, harms: bool) -> str:
     _maybe_crash(ctx, node)
     bit = ctx.random.randrange(8)
     node.disk.files[name].flip(at, 1 << bit)
@@ -156,7 +156,7 @@ def _flip(ctx: FaultContext, node: "Node", name: str, at: int, harms: bool) -> s
     return f"replica {node.id}, bit {bit} of byte {at} of {name}, {'' if harms else 'un'}used"
 
 
-def _rot_at_read(ctx: FaultContext, node: "Node", position: int) -> None:
+def _rot_at_read(ctx: FaultContext, node: Node, position: int) -> None:
     # Another replica asks for this part of the log.
     if not ctx.world.faulty:
         return  # scheduled before the faults ended
@@ -181,7 +181,7 @@ def rot_end(ctx: FaultContext) -> str | None:
     return f"replica {node.id}, byte {inside} of {file_name(number)}"
 
 
-def _lose_mark(node: "Node") -> None:
+def _lose_mark(node: Node) -> None:
     # As after the run of a release without marks. The mark would show the damage before the rules that a fault aims at.
     node.disk.files[LOCK].damage(b"")
 
@@ -195,7 +195,7 @@ def zero_end(ctx: FaultContext) -> str | None:
     return f"replica {node.id}"
 
 
-def _zero_end(ctx: FaultContext, node: "Node", boots: int) -> None:
+def _zero_end(ctx: FaultContext, node: Node, boots: int) -> None:
     world, meta, position = ctx.world, node.data_dir.meta, node.writer.vouched_told
     is_stopped = node.boots == boots and meta.clean and meta.end > 0
     if world.faulty and is_stopped and position >= meta.begins.position and may_be_damaged(ctx, node):
@@ -232,7 +232,7 @@ def rot_snapshot(ctx: FaultContext) -> str | None:
     return f"replica {node.id}, byte {at} of {name}"
 
 
-def _may_rely_on(node: "Node", known: Collection[int]) -> bool:
+def _may_rely_on(node: Node, known: Collection[int]) -> bool:
     # Returns whether the log is compacted up to one of these snapshots, or may be before they are read again. That
     # follows as soon as there are enough of them; where space is short, one is enough.
     plan = node.world.plan
@@ -268,7 +268,7 @@ def emptied_file(ctx: FaultContext) -> str | None:
     return f"replica {node.id}, {name}"
 
 
-def _file(ctx: FaultContext) -> "tuple[Node, str] | None":
+def _file(ctx: FaultContext) -> tuple[Node, str] | None:
     node = _victim(ctx)
     if node is None:
         return None
@@ -287,7 +287,7 @@ def emptied_dir(ctx: FaultContext) -> str | None:
     return f"replica {node.id}"
 
 
-def wipe(ctx: FaultContext, node: "Node") -> None:
+def wipe(ctx: FaultContext, node: Node) -> None:
     """Kill a replica, and empty its directory."""
     node.crash()
     node.damage, node.sure = ctx.name, True
@@ -311,7 +311,7 @@ def disk_rollback(ctx: FaultContext) -> str | None:
     return f"replica {node.id}, {what}, after {wait} us"
 
 
-def _restore_copy(ctx: FaultContext, node: "Node", files: dict[str, bytes], disk_id: int) -> None:
+def _restore_copy(ctx: FaultContext, node: Node, files: dict[str, bytes], disk_id: int) -> None:
     world = ctx.world
     is_noticed = _is_healthy(ctx) and not world.network.blocked and node in ctx.voters()
     if world.faulty and is_noticed and node.data_dir.meta.disk_id == disk_id and may_be_damaged(ctx, node):
@@ -323,7 +323,7 @@ def _is_healthy(ctx: FaultContext) -> bool:
     return all(node.replica is not None and not node.is_non_voting() and not node.damage for node in ctx.voters())
 
 
-def _roll_back(ctx: FaultContext, node: "Node", files: dict[str, bytes]) -> None:
+def _roll_back(ctx: FaultContext, node: Node, files: dict[str, bytes]) -> None:
     node.crash()
     node.roll_back(files)
     node.damage, node.sure = ctx.name, False
@@ -350,7 +350,7 @@ def rollback_election(ctx: FaultContext) -> str | None:
 
 
 def _roll_back_now(
-    ctx: FaultContext, node: "Node", knowing: list["Node"], files: dict[str, bytes], highest: int
+    ctx: FaultContext, node: Node, knowing: list[Node], files: dict[str, bytes], highest: int
 ) -> None:
     # What the others have learned since they wrote their notes is lost with them.
     known = [(other.data_dir.notes() or {}).get(node.id) for other in knowing]
@@ -382,7 +382,7 @@ def old_file(ctx: FaultContext) -> str | None:
 
 
 # --- operations that fail
-def fails_once(node: "Node", operations: Collection[str], error: Exception, passes: int) -> None:
+def fails_once(node: Node, operations: Collection[str], error: Exception, passes: int) -> None:
     """Let an operation with one of these names fail after `passes` that succeed; without names, any of a start."""
     def trouble(name: str) -> Exception | None:
         nonlocal passes
@@ -417,7 +417,7 @@ def sync_error(ctx: FaultContext) -> str | None:
     return f"replica {node.id}"
 
 
-def _cut_power_later(ctx: FaultContext, node: "Node") -> None:
+def _cut_power_later(ctx: FaultContext, node: Node) -> None:
     if ctx.world.faulty:
         _cut_power(ctx, node)
 
@@ -453,7 +453,7 @@ def all_full(ctx: FaultContext) -> str | None:
     return f"until {ctx.world.heal_at} us"
 
 
-def _no_space(node: "Node", operation: str) -> Exception | None:
+def _no_space(node: Node, operation: str) -> Exception | None:
     # At a start the file `reserve` frees space for meta.json.
     return OSError(ENOSPC, "No space left on device") if operation == "create" and node.replica is not None else None
 
@@ -494,7 +494,7 @@ def disk_hang(ctx: FaultContext) -> str:
     return f"of {sorted(node.id for node in nodes)} until {until} us"
 
 
-def _must_move(ctx: FaultContext, node: "Node", until: int) -> None:
+def _must_move(ctx: FaultContext, node: Node, until: int) -> None:
     # The others can write, and all replicas can talk: a master that waits for its disk leaves the mastership to one of
     # them. A master that writes nothing need not.
     world = ctx.world
@@ -513,25 +513,25 @@ def _must_move(ctx: FaultContext, node: "Node", until: int) -> None:
     world.after(node.lease_us, _must_move, ctx, node, until)
 
 
-def _watch_master(ctx: FaultContext, node: "Node", until: int) -> None:
+def _watch_master(ctx: FaultContext, node: Node, until: int) -> None:
     # A boost that was under way when the disks stopped can't be taken back. No later one may begin.
     status = node.replica.status()
     if node.serving and status["promised"] == status["sequence_number"]:
         ctx.world.at(until, _must_stay, ctx, node, ctx.world.check.views[node.id].reigns)
 
 
-def _must_stay(ctx: FaultContext, node: "Node", epoch: int | None) -> None:
+def _must_stay(ctx: FaultContext, node: Node, epoch: int | None) -> None:
     # No majority can write without this disk, so no other replica could do better, and reads go on.
     if ctx.world.happened[-1].name == ctx.name and ctx.world.check.views[node.id].reigns != epoch:
         raise Violation(f"replica {node.id} left the mastership of epoch {epoch}, though no majority could write")
 
 
-def _moved(ctx: FaultContext, node: "Node") -> None:
+def _moved(ctx: FaultContext, node: Node) -> None:
     if ctx.world.faulty and _only_that(ctx, node) and ctx.master() is None:
         raise Violation(f"there is no master, though only the disk of replica {node.id} hangs")
 
 
-def _only_that(ctx: FaultContext, node: "Node") -> bool:
+def _only_that(ctx: FaultContext, node: Node) -> bool:
     # Had every other disk stopped hanging when this one began to?
     return all(other.disk_hangs_until <= node.disk_hung_at for other in ctx.others(node))
 
@@ -557,7 +557,7 @@ def crash_starting(ctx: FaultContext) -> str | None:
     return f"replica {node.id}, {times} times"
 
 
-def start_and_die(ctx: FaultContext, node: "Node", times: int) -> None:
+def start_and_die(ctx: FaultContext, node: Node, times: int) -> None:
     """Start a replica, which dies in that many of its starts."""
     if node.replica is not None or not ctx.world.faulty:
         return

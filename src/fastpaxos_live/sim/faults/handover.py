@@ -12,7 +12,7 @@ if TYPE_CHECKING:
     from ..cell.node import Node
 
 
-def _may_ask(node: "Node") -> bool:
+def _may_ask(node: Node) -> bool:
     return node.replica is not None and not (node.halted or node.drain)
 
 
@@ -53,7 +53,7 @@ def failover(ctx: FaultContext) -> str | None:
     return f"replica {node.id} to {to or 'any'}; trouble: {trouble}, at {victim.id}"
 
 
-def _healthy_master(ctx: FaultContext) -> "Node | None":
+def _healthy_master(ctx: FaultContext) -> Node | None:
     # Returns the master if an operator would begin now: all replicas are ready, and the last change is over.
     master, world = ctx.master(), ctx.world
     if master is None or not all(map(_may_ask, ctx.nodes())):

@@ -53,8 +53,8 @@ def _versions(ctx: FaultContext) -> list[tuple[int, int, int]]:
 
 def _cut_power(
     ctx: FaultContext,
-    liar: "Node",
-    lagging: list["Node"],
+    liar: Node,
+    lagging: list[Node],
     files: dict[str, bytes],
     versions: list[tuple[int, int, int]],
 ) -> None:
@@ -73,12 +73,12 @@ def _cut_power(
     world.after(ctx.leases(AWAY_LEASES[1] + 2, AWAY_LEASES[1] + 4), _forgive, ctx, liar)
 
 
-def _restart(node: "Node") -> None:
+def _restart(node: Node) -> None:
     node.crash()
     node.start()
 
 
-def _forgive(ctx: FaultContext, liar: "Node") -> None:
+def _forgive(ctx: FaultContext, liar: Node) -> None:
     # The disk is as good as any once it has caught up, and has met all peers: their notes might have accused it.
     if liar.damage == ctx.name and liar.replica is not None and not liar.data_dir.meta.crashed:
         if {node.id for node in ctx.voters()} <= {*liar.replica.status()["linked"]}:

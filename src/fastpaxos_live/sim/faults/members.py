@@ -175,7 +175,7 @@ class _Operator:
             seat.id: world.check.views[world.place(seat.id).id].disk_id or -1 for seat in seats
             if (seat.is_voter or seat.name in request.promote) and seat.name not in request.remove}
 
-    async def _ask(self, node: "Node", request: Request, attempt: int) -> None:
+    async def _ask(self, node: Node, request: Request, attempt: int) -> None:
         world = self._ctx.world
         try:
             await change(node.host.context, request)
@@ -233,7 +233,7 @@ def change_members(ctx: FaultContext) -> str | None:
 
 
 # --- faults at the moments of a change
-def _kill(ctx: FaultContext, nodes: list["Node"]) -> None:
+def _kill(ctx: FaultContext, nodes: list[Node]) -> None:
     cuts_power = ctx.world.plan.fsync == "always" and ctx.random.random() < 0.3
     for node in nodes if ctx.world.faulty else ():
         if node.replica is not None:
@@ -241,14 +241,14 @@ def _kill(ctx: FaultContext, nodes: list["Node"]) -> None:
             ctx.world.after(ctx.leases(*ctx.random.choice(((0.01, 1), (3, 8)))), node.start)
 
 
-def _sides(ctx: FaultContext, old: list[int]) -> tuple[list["Node"], list["Node"]]:
+def _sides(ctx: FaultContext, old: list[int]) -> tuple[list[Node], list[Node]]:
     # Returns the voters before and after the change.
     members = ctx.world.members
     new = members.voters if members.voters != old else [*members.configurations()[-1]]
     return [node for node in ctx.nodes() if node.id in old], [node for node in ctx.nodes() if node.id in new]
 
 
-def _strike(ctx: FaultContext, how: str, master: "Node", voters: list[int]) -> None:
+def _strike(ctx: FaultContext, how: str, master: Node, voters: list[int]) -> None:
     # The network is cut at once, so that it holds back what the master is about to send. Processes die after the turn.
     world, (old, new) = ctx.world, _sides(ctx, voters)
     joining, leaving = [node for node in new if node not in old], [node for node in old if node not in new]
@@ -298,7 +298,7 @@ def disturb_change(ctx: FaultContext) -> str | None:
     if members.watch is not None or members.on_chosen is not None or members.on_known is not None:
         return None
 
-    def watch(node: "Node", frames: bytes) -> None:
+    def watch(node: Node, frames: bytes) -> None:
         changes_voters = members.intended and [*members.intended[-1]] != members.voters
         if not (node.serving and changes_voters and _has_frame(frames, moment)):
             return
@@ -315,7 +315,7 @@ def disturb_change(ctx: FaultContext) -> str | None:
     return f"when the next change is {moment}"
 
 
-def _strike_if_faulty(ctx: FaultContext, how: str, master: "Node", voters: list[int]) -> None:
+def _strike_if_faulty(ctx: FaultContext, how: str, master: Node, voters: list[int]) -> None:
     if ctx.world.faulty:
         _strike(ctx, how, master, voters)
 
@@ -337,7 +337,7 @@ def oversleep(ctx: FaultContext) -> str | None:
     return f"replica {node.id} {'is cut off' if pairs else 'is down'} for {changes} changes"
 
 
-def _wake(ctx: FaultContext, node: "Node", pairs: list[tuple[int, int]], changes: int, until: int) -> None:
+def _wake(ctx: FaultContext, node: Node, pairs: list[tuple[int, int]], changes: int, until: int) -> None:
     world = ctx.world
     if world.faulty and world.members.changes < changes and world.now < until:
         world.at(min(world.now + world.plan.lease_us, world.heal_at + 1), _wake, ctx, node, pairs, changes, until)

@@ -38,7 +38,7 @@ def one_way(ctx: FaultContext) -> str | None:
     return f"replica {node.id} {'hears nothing' if deaf else 'is not heard'} for {time} us"
 
 
-def _pair(ctx: FaultContext) -> tuple["Node", "Node"]:
+def _pair(ctx: FaultContext) -> tuple[Node, Node]:
     first = ctx.target()
     return first, ctx.random.choice(ctx.others(first))
 
@@ -157,7 +157,7 @@ def fall_behind(ctx: FaultContext) -> str | None:
     That disk has the old master's whole log, but lacks the new master's later entries.
     """
 
-    def hang(ctx: FaultContext, first: "Node", second: "Node") -> "Node":
+    def hang(ctx: FaultContext, first: Node, second: Node) -> Node:
         node = next(node for node in ctx.world.nodes[1:] if node not in (first, second))
         ctx.world.after(ctx.leases(0.0, 0.1), node.hang_disk, min(ctx.world.now + ctx.leases(2, 3), ctx.world.heal_at))
         return node
@@ -176,7 +176,7 @@ def _fail_over(ctx: FaultContext, next_off: NextOff | None) -> str | None:
 
 
 def _await_successor(
-    ctx: FaultContext, first: "Node", next_off: NextOff | None, pairs: list[tuple[int, int]], deadline: int
+    ctx: FaultContext, first: Node, next_off: NextOff | None, pairs: list[tuple[int, int]], deadline: int
 ) -> None:
     world = ctx.world
     second = next((node for node in world.nodes[1:] if node.serving and node is not first), None)
@@ -188,7 +188,7 @@ def _await_successor(
         world.after(ctx.leases(0.0, 0.3), _swap, ctx, next_off(ctx, first, second), pairs)
 
 
-def _swap(ctx: FaultContext, off: "Node", pairs: list[tuple[int, int]]) -> None:
+def _swap(ctx: FaultContext, off: Node, pairs: list[tuple[int, int]]) -> None:
     ctx.world.network.unblock(pairs)
     if ctx.world.faulty:
         ctx.cut(both_ways(off, ctx.others(off)), ctx.leases(1.5, 4))

@@ -28,7 +28,7 @@ def _calls(ctx: FaultContext, hello: Hello, boots: int, key: bytes | None = None
     return "calls every replica"
 
 
-def _answers(ctx: FaultContext, hello: Hello, node: "Node", key: bytes | None) -> str:
+def _answers(ctx: FaultContext, hello: Hello, node: Node, key: bytes | None) -> str:
     # Connections that the replica already has stay open.
     strangers = ctx.world.network.strangers
     strangers[node.id] = hello, key
@@ -37,13 +37,13 @@ def _answers(ctx: FaultContext, hello: Hello, node: "Node", key: bytes | None) -
     return f"answers at the address of {node.id} for {time} us"
 
 
-def _calls_or_answers(ctx: FaultContext, hello: Hello, node: "Node", key: bytes | None = None) -> str:
+def _calls_or_answers(ctx: FaultContext, hello: Hello, node: Node, key: bytes | None = None) -> str:
     if ctx.random.random() < 0.5:
         return _answers(ctx, hello, node, key)
     return _calls(ctx, hello, ctx.random.randint(1, BOOTS_MAX), key)
 
 
-def _hello(ctx: FaultContext, node: "Node") -> Hello:
+def _hello(ctx: FaultContext, node: Node) -> Hello:
     return ctx.world.network.handshakes.hello_of(node.id)
 
 

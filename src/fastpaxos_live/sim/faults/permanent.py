@@ -34,14 +34,14 @@ def pairs_cut(random: Random, broken: dict[int, str], replicas: int) -> list[tup
     return sorted(pairs)
 
 
-def start_flapping(world: "World", random: Random, replica: int) -> None:
+def start_flapping(world: World, random: Random, replica: int) -> None:
     """Cut that replica off and connect it again, for equal times, until the run ends."""
     others = [other for other in range(1, len(world.nodes)) if other != replica]
     pairs = [pair for other in others for pair in ((other, replica), (replica, other))]
     _flap(world, pairs, int(world.plan.silence_us_max * random.uniform(*PERIODS)) // 2)
 
 
-def _flap(world: "World", pairs: list[tuple[int, int]], time: int) -> None:
+def _flap(world: World, pairs: list[tuple[int, int]], time: int) -> None:
     world.network.block(pairs)
     world.after(time, world.network.unblock, pairs)
     world.after(2 * time, _flap, world, pairs, time)

@@ -16,7 +16,7 @@ WRONG_MS = (DAY_MS, 400 * DAY_MS, 19_600 * DAY_MS)  # a wrong day, a wrong year,
 MAJORITY_WRONG = 0.1  # of the runs with clocks wrong by days: any replica may be hit
 
 
-def _kill(ctx: FaultContext, node: "Node") -> None:
+def _kill(ctx: FaultContext, node: Node) -> None:
     if node.replica is not None:
         node.crash()
         ctx.restart_later(node)
@@ -104,7 +104,7 @@ def quick_restart(ctx: FaultContext) -> str | None:
     return f"{[node.id for node in others[:half]]} lose {master.id}, then {[node.id for node in others[half:]]} restart"
 
 
-def _bounce(ctx: FaultContext, node: "Node") -> None:
+def _bounce(ctx: FaultContext, node: Node) -> None:
     if node.replica is not None and ctx.world.faulty:
         node.crash()
         ctx.world.after(int(1000 + 2000 * ctx.random.random()), node.start)
@@ -224,7 +224,7 @@ def blackout(ctx: FaultContext) -> str | None:
     return f"for {time} us; replica {slow.id} has a slow clock, and {late.id} is late"
 
 
-def _restart_together(ctx: FaultContext, nodes: Iterable["Node"], late: "Node") -> None:
+def _restart_together(ctx: FaultContext, nodes: Iterable[Node], late: Node) -> None:
     if ctx.world.faulty and ctx.random.random() < 0.5:
         ctx.world.after(ctx.leases(0, 1), late.start)
     for node in nodes:

@@ -97,7 +97,7 @@ def _check_level(disk: Disk, segment_bytes: int) -> None:
     check_files(disk.path, disk.files, disk.durable_files, groups(begins))
 
 
-def _provable(node: "Node", sound: Disk, damaged: Disk) -> int:
+def _provable(node: Node, sound: Disk, damaged: Disk) -> int:
     # Returns up to which instance the newest sound snapshot and the sound log after it have the applied entries. It
     # trusts no checksum: sound means byte for byte as the replica wrote it.
     world, begins = node.world, json.loads(sound.files[META].data)["begins"]
@@ -124,7 +124,7 @@ def _provable(node: "Node", sound: Disk, damaged: Disk) -> int:
     return last
 
 
-def _copy(node: "Node", random: Random) -> Disk:
+def _copy(node: Node, random: Random) -> Disk:
     # Returns the disk after a crash of the process or of the machine. One with earlier damage is replaced.
     if node.damage or node.is_non_voting():
         return Disk(node.disk.path)
@@ -140,14 +140,14 @@ def _copy(node: "Node", random: Random) -> Disk:
 
 
 # --- recover
-def _open(node: "Node", disk: Disk) -> DataDir:
+def _open(node: Node, disk: Disk) -> DataDir:
     plan, replicas = node.world.plan, sum(each.is_member() for each in node.world.nodes[1:])
     return open_data_dir(
         disk, node.identity, new=False, replicas=replicas, fsync=plan.fsync, disk_id=node.id,
         segment_bytes=plan.segment_bytes)
 
 
-def _can_vote(node: "Node", disk: Disk) -> bool:
+def _can_vote(node: Node, disk: Disk) -> bool:
     # Starts the replica once, as its supervisor does before an operator comes.
     with suppress(*REFUSALS), closing(_open(node, disk)) as data_dir:
         _replay(node, data_dir)
@@ -155,12 +155,12 @@ def _can_vote(node: "Node", disk: Disk) -> bool:
     return False
 
 
-def _replay(node: "Node", data_dir: DataDir) -> Replica:
+def _replay(node: Node, data_dir: DataDir) -> Replica:
     make, size = node.world.new_replica, Config(replicas=max(node.world.plan.replicas, node.replica_id))
     return start_up(data_dir, BOOT_ID, lambda _: make(replay_config(data_dir.meta) | size), load=load_snapshot).replica
 
 
-def _members_in(node: "Node", disk: Disk) -> Membership | None:
+def _members_in(node: Node, disk: Disk) -> Membership | None:
     # Returns the members of a recovered log, if they were ever changed.
     if "change_members" not in node.world.plan.faults:
         return None
@@ -171,7 +171,7 @@ def _members_in(node: "Node", disk: Disk) -> Membership | None:
     return known if members_managed(replica.members()) else None
 
 
-def _survey(node: "Node", disk: Disk, provable: int, history: str) -> list[FoundLog]:
+def _survey(node: Node, disk: Disk, provable: int, history: str) -> list[FoundLog]:
     logs = survey_all(disk, node.world.new_replica, node.identity)[0]
     if (found := logs[0].instances if logs else 0) < provable:
         raise Violation(f"recover finds {found} instances at replica {node.id}, whose files have {provable}: {history}")
@@ -254,11 +254,11 @@ def recover(ctx: FaultContext) -> str | None:
 class _Source:
     """A `disk.tools.backup.Source` that reads what INFO shows."""
 
-    def __init__(self, node: "Node") -> None:
+    def __init__(self, node: Node) -> None:
         self.name = node.identity.replica
         self._node = node
 
-    def _answers(self, node: "Node") -> bool:
+    def _answers(self, node: Node) -> bool:
         return node.replica is not None and node.world.now >= max(node.paused_until, node.stalled_until)
 
     def master(self) -> Master | None:
@@ -289,7 +289,7 @@ def backup(ctx: FaultContext) -> str | None:
     return f"from replica {node.id}"
 
 
-def _continue_backup(ctx: FaultContext, node: "Node", steps: Generator[float, None, int], began: int) -> None:
+def _continue_backup(ctx: FaultContext, node: Node, steps: Generator[float, None, int], began: int) -> None:
     try:
         ctx.world.after(int(next(steps) * 1e6), _continue_backup, ctx, node, steps, began)
     except (Unavailable, SnapshotFailed):

@@ -16,7 +16,7 @@ if TYPE_CHECKING:
 class Schedule:
     """The faults of one world. Each kind has its own times, and each fault its own choices."""
 
-    def __init__(self, world: "World", takes: Callable[[str], bool] | None = None) -> None:
+    def __init__(self, world: World, takes: Callable[[str], bool] | None = None) -> None:
         """Prepare the faults; `takes` decides by its name whether a fault happens. By default all do."""
         self.world = world
         self.takes = takes if takes is not None else lambda name: True

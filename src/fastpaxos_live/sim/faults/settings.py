@@ -29,7 +29,7 @@ class _Operator:
 
     id = 0
 
-    def __init__(self, ctx: FaultContext, node: "Node", words: list[str], on_ok: Callable[[], None]) -> None:
+    def __init__(self, ctx: FaultContext, node: Node, words: list[str], on_ok: Callable[[], None]) -> None:
         self.world = ctx.world
         self.asked: deque[Request] = deque()
         self._on_ok = on_ok
@@ -105,7 +105,7 @@ def trial(ctx: FaultContext) -> str | None:
     return f"{' '.join(words)} at replica {node.id}"
 
 
-def trial_problem(nodes: Iterable["Node"]) -> str | None:
+def trial_problem(nodes: Iterable[Node]) -> str | None:
     """Return which running replica has a trial, or has not gone back to its lasting settings; None if none."""
     for node in nodes:
         if node.replica is not None and node.service is not None and node.replica.status()["caught_up"]:
@@ -120,7 +120,7 @@ def power_retuned(ctx: FaultContext) -> str | None:
     return f"of replicas {[node.id for node in nodes]}" if _cut_power(ctx, nodes) else None
 
 
-def _is_exposed(node: "Node") -> bool:
+def _is_exposed(node: Node) -> bool:
     # Whether its disk admits that a power loss may cost it something. Any other one must come back whole.
     try:
         with node.disk.untroubled():
@@ -129,7 +129,7 @@ def _is_exposed(node: "Node") -> bool:
         return False
 
 
-def _cut_power(ctx: FaultContext, nodes: list["Node"]) -> bool:
+def _cut_power(ctx: FaultContext, nodes: list[Node]) -> bool:
     members = ctx.world.members
     exposed = [node for node in nodes if not node.damage and _is_exposed(node)]
     if not ctx.world.faulty or exposed and any(members.spare(some, exposed) < 0 for some in members.configurations()):

@@ -25,7 +25,7 @@ if TYPE_CHECKING:
     from ..cell.node import Node
 
 
-def _cell_of_three(ctx: FaultContext) -> tuple["Node", "Node", "Node"] | None:
+def _cell_of_three(ctx: FaultContext) -> tuple[Node, Node, Node] | None:
     # Returns the master, and the others in any order; None if no fault can be aimed.
     network, master = ctx.world.network, ctx.master()
     if not network.lossy or network.trap is not None or network.blocked or len(ctx.nodes()) != 3:
@@ -37,7 +37,7 @@ def _cell_of_three(ctx: FaultContext) -> tuple["Node", "Node", "Node"] | None:
     return master, others[0], others[1]
 
 
-def _set(ctx: FaultContext, trap: "Trap", time: int) -> None:
+def _set(ctx: FaultContext, trap: Trap, time: int) -> None:
     ctx.world.network.trap = trap
     ctx.world.after(time, _release, ctx)
 
@@ -222,7 +222,7 @@ def stale_value(ctx: FaultContext) -> str | None:
 class _LateLearner:
     """The trap of `learn_late`, and the frames that it keeps."""
 
-    def __init__(self, ctx: FaultContext, master: "Node", voter: "Node", candidate: "Node") -> None:
+    def __init__(self, ctx: FaultContext, master: Node, voter: Node, candidate: Node) -> None:
         self.ctx = ctx
         self.master, self.voter, self.candidate = master.id, voter.id, candidate.id
         self.before = ctx.random.random() < 0.5  # it learns before it promises, or between two answers

@@ -18,7 +18,7 @@ if TYPE_CHECKING:
     from ..cell.world import World
 
 
-def _replace_program(ctx: FaultContext, node: "Node", release: int) -> None:
+def _replace_program(ctx: FaultContext, node: Node, release: int) -> None:
     world = ctx.world
     node.program.install(release)
     if ctx.random.random() < 0.3:
@@ -27,14 +27,14 @@ def _replace_program(ctx: FaultContext, node: "Node", release: int) -> None:
     node.stop(lambda: world.after(pause_us if world.faulty else 1000, _start, node))
 
 
-def _start(node: "Node") -> None:
+def _start(node: Node) -> None:
     # A process that drains beyond the end of the faults may still found the cell, at its own level.
     if not node.world.faulty and node.world.levels.allowed > node.program.installed:
         node.program.install(LEVEL_MAX)
     node.start()
 
 
-def _upgrade(ctx: FaultContext, node: "Node") -> None:
+def _upgrade(ctx: FaultContext, node: Node) -> None:
     if ctx.world.faulty and node.program.installed < LEVEL_MAX:
         _replace_program(ctx, node, LEVEL_MAX)
 
@@ -58,7 +58,7 @@ def downgrade(ctx: FaultContext) -> str | None:
     return f"replica {node.id}{_downgrade(ctx, node)}"
 
 
-def _downgrade(ctx: FaultContext, node: "Node") -> str:
+def _downgrade(ctx: FaultContext, node: Node) -> str:
     is_careless = ctx.world.levels.allowed > LEVEL_MIN
     is_wiped = is_careless and ctx.random.random() < 0.3 and node.boots > 0 and may_be_damaged(ctx, node)
     if is_wiped:
@@ -69,7 +69,7 @@ def _downgrade(ctx: FaultContext, node: "Node") -> str:
     return " after a finish" * is_careless + ", with an empty disk" * is_wiped
 
 
-def ask_to_finish(world: "World", master: "Node") -> list[int]:
+def ask_to_finish(world: World, master: Node) -> list[int]:
     """Let a master raise the level, and return the members that are against it. Raises Violation."""
     against: list[int] = master.replica.raise_level()
     master.has_room()
@@ -85,7 +85,7 @@ def ask_to_finish(world: "World", master: "Node") -> list[int]:
     return against
 
 
-def may_finish(master: "Node") -> bool:
+def may_finish(master: Node) -> bool:
     """Return whether a master would answer the operator now, and knows the command."""
     is_paused = master.turns.in_turn or master.world.now < master.paused_until
     return master.program.supported == LEVEL_MAX and not (is_paused or master.halted or master.drain)
@@ -102,7 +102,7 @@ def finish(ctx: FaultContext) -> str | None:
     return f"at replica {master.id}{_disturb(ctx, master)}"
 
 
-def _disturb(ctx: FaultContext, master: "Node") -> str:
+def _disturb(ctx: FaultContext, master: Node) -> str:
     node = ctx.random.choice(ctx.nodes())
     how = ctx.random.choice(("", "", "dies", "hangs", "is cut off", *["is rolled back"] * 3))
     if how == "dies":
@@ -138,7 +138,7 @@ def hidden_rollback(ctx: FaultContext) -> str | None:
     return f"at replica {master.id}, and replica {node.id} is rolled back{_downgrade(ctx, node)}"
 
 
-def upgrade_outdated(world: "World") -> None:
+def upgrade_outdated(world: World) -> None:
     """Upgrade the replicas that a finish has left behind, as the faults end. The caller starts them."""
     for node in world.nodes[1:]:
         if world.levels.allowed > min(node.program.installed, node.program.supported):

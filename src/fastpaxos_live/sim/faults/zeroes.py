@@ -42,7 +42,7 @@ def zero_after_power(ctx: FaultContext) -> str | None:
     return f"replica {node.id}, from position {node.writer.vouched}, after {wait_us} us"
 
 
-def _cut_and_zero(ctx: FaultContext, node: "Node", boots: int, position: int) -> None:
+def _cut_and_zero(ctx: FaultContext, node: Node, boots: int, position: int) -> None:
     if ctx.world.faulty and node.boots == boots and _may_zero(ctx, node):
         for each in ctx.nodes() if ctx.random.random() < 0.5 else [node]:
             each.power_off()
@@ -50,12 +50,12 @@ def _cut_and_zero(ctx: FaultContext, node: "Node", boots: int, position: int) ->
         _zero(ctx, node, position, False)
 
 
-def _may_zero(ctx: FaultContext, node: "Node") -> bool:
+def _may_zero(ctx: FaultContext, node: Node) -> bool:
     is_running = node.replica is not None and not node.halted and node.writer.fsync == "always"
     return is_running and not node.writer.has_met_errors() and may_be_damaged(ctx, node)
 
 
-def _zero(ctx: FaultContext, node: "Node", position: int, is_sector: bool) -> None:
+def _zero(ctx: FaultContext, node: Node, position: int, is_sector: bool) -> None:
     end = node.writer.durable
     if not node.data_dir.meta.begins.position <= position < end:
         return

@@ -62,7 +62,7 @@ CONNECTIONS_MAX = 1_000_000  # of one client
 class Client:
     """One client; its random decisions come from the world's generator."""
 
-    def __init__(self, world: "World", id: int) -> None:
+    def __init__(self, world: World, id: int) -> None:
         self.world = world
         self.id = id
         self.link: Any = None  # a Link while connected

@@ -107,7 +107,7 @@ def _may_be_in_script(request: Request) -> bool:
 class TypedClient(Client, ABC):
     """What all clients of that database share. Their own decisions come from a generator of their own."""
 
-    def __init__(self, world: "World", id: int, think_us: int) -> None:
+    def __init__(self, world: World, id: int, think_us: int) -> None:
         super().__init__(world, id)
         self.random = Random(f"{world.seed} typed {id}")
         self.think_us = think_us
@@ -144,7 +144,7 @@ class TypedClient(Client, ABC):
 class CollectionClient(TypedClient):
     """Sends any commands on a few keys, which all such clients share."""
 
-    def __init__(self, world: "World", id: int) -> None:
+    def __init__(self, world: World, id: int) -> None:
         super().__init__(world, id, world.plan.collections_us)
         random = self.random
         self._letter = "h"  # of the type that was drawn last

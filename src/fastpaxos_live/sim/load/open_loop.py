@@ -26,7 +26,7 @@ ANYWHERE, AT_MASTER, ELSEWHERE, AS_TOLD = range(4)  # the place of an open-loop 
 class OpenLoopClient(Client):
     """A client that does not wait for replies before it sends more requests."""
 
-    def __init__(self, world: "World", id: int) -> None:
+    def __init__(self, world: World, id: int) -> None:
         super().__init__(world, id)
         random, plan = world.random, world.plan
         self.place = ANYWHERE
@@ -163,7 +163,7 @@ class OpenLoopClient(Client):
         world.after(world.plan.lease_us, self._look, link)
 
 
-def new_client(world: "World", id: int) -> Client:
+def new_client(world: World, id: int) -> Client:
     """Return client number `id` of the world, of a kind drawn by the plan."""
     eager = world.plan.eager and world.random.random() < world.plan.eager
     return OpenLoopClient(world, id) if eager else Client(world, id)

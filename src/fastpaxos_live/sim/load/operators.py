@@ -107,7 +107,7 @@ class SentinelClient(_Operator):
 class UserAdmin(_Operator):
     """Gives its own user one channel after the other. The user must keep each that was confirmed."""
 
-    def __init__(self, world: "World", id: int, messages: Messages) -> None:
+    def __init__(self, world: World, id: int, messages: Messages) -> None:
         super().__init__(world, id, messages)
         self._user = b"user%d" % id
         self._number = 0
@@ -213,7 +213,7 @@ class Inspector(_Operator):
             raise Violation(f"client {self.id} gets {reply!r:.80} for a setting that nobody has changed")
 
 
-def operator_clients(world: "World", first_id: int, messages: Messages) -> list[Pushed]:
+def operator_clients(world: World, first_id: int, messages: Messages) -> list[Pushed]:
     """Return the clients of a plan that uses the commands of Python."""
     kinds = [*[CopyWaiter] * 8, *[SentinelClient] * 3, UserAdmin, UserAdmin, Inspector, Inspector]
     kinds += [PasswordAdmin, PasswordUser, PasswordUser]

@@ -37,7 +37,7 @@ Reader = Callable[[Any], None]
 class Pushed:
     """A client with one connection and pipelined requests, which are no part of the history."""
 
-    def __init__(self, world: "World", id: int, messages: Messages) -> None:
+    def __init__(self, world: World, id: int, messages: Messages) -> None:
         self.world, self.id, self.messages = world, id, messages
         self.random = Random(f"{world.seed} pushes {id}")
         self.link: Any = None  # a Link while connected
@@ -167,7 +167,7 @@ class Publisher(Pushed):
 class Subscriber(Pushed):
     """Subscribes to the channel and to a pattern, and now and then ends one of the two."""
 
-    def __init__(self, world: "World", id: int, messages: Messages) -> None:
+    def __init__(self, world: World, id: int, messages: Messages) -> None:
         super().__init__(world, id, messages)
         self.resp = self.random.choice((2, 3))
         self._subscriptions: dict[bytes, Subscription] = {}  # that are confirmed
@@ -219,7 +219,7 @@ class Subscriber(Pushed):
 class Cacher(Pushed):
     """Keeps what it has read until it is invalidated, and compares that with its replica when nothing is under way."""
 
-    def __init__(self, world: "World", id: int, messages: Messages) -> None:
+    def __init__(self, world: World, id: int, messages: Messages) -> None:
         super().__init__(world, id, messages)
         self._options = self.random.choice(((), (), (b"BCAST",), (b"OPTIN",)))
         self._cache: dict[bytes, tuple[bytes | None, int]] = {}  # the value, and an instance that has it
@@ -265,7 +265,7 @@ class Cacher(Pushed):
 class Timer(Pushed):
     """Sends pipelines of scripts that ask for TIME. Programs use that as a name and as an order, so it must rise."""
 
-    def __init__(self, world: "World", id: int, messages: Messages, readings: Readings) -> None:
+    def __init__(self, world: World, id: int, messages: Messages, readings: Readings) -> None:
         super().__init__(world, id, messages)
         self._readings = readings
         self._earlier: Reading | None = None  # what the next reply must exceed
@@ -290,7 +290,7 @@ class Timer(Pushed):
         self.world.count("time_read")
 
 
-def pushed_clients(world: "World", first_id: int, messages: Messages) -> list[Pushed]:
+def pushed_clients(world: World, first_id: int, messages: Messages) -> list[Pushed]:
     """Return the clients of a plan with pushes, with scripts, or with masters whose clocks disagree."""
     plan, kinds = world.plan, list[Callable[..., Pushed]]()
     if plan.pushes_us:

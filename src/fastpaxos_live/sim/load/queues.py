@@ -30,7 +30,7 @@ def _words(form: str, **words: bytes) -> list[bytes]:
 class Producer(TypedClient):
     """Adds jobs to all queues of the run, mostly one at a time: then the consumers wait most of the time."""
 
-    def __init__(self, world: "World", id: int, jobs: Jobs) -> None:
+    def __init__(self, world: World, id: int, jobs: Jobs) -> None:
         super().__init__(world, id, world.plan.jobs_us)
         self.jobs = jobs
 
@@ -49,7 +49,7 @@ class Producer(TypedClient):
 class Racer(Producer):
     """Pushes only on request, so that its job meets a consumer's first try: that is when a wake-up gets lost."""
 
-    def __init__(self, world: "World", id: int, jobs: Jobs) -> None:
+    def __init__(self, world: World, id: int, jobs: Jobs) -> None:
         super().__init__(world, id, jobs)
         self._queue, self.done = jobs.queues[0], True
 
@@ -69,7 +69,7 @@ class Racer(Producer):
 class Consumer(TypedClient):
     """Takes jobs from one queue. The end of a run does not wait for it."""
 
-    def __init__(self, world: "World", id: int, jobs: Jobs, queue: Queue, racer: Racer) -> None:
+    def __init__(self, world: World, id: int, jobs: Jobs, queue: Queue, racer: Racer) -> None:
         super().__init__(world, id, world.plan.jobs_us // 4)
         self.jobs, self.queue, self.racer, self.done = jobs, queue, racer, True
         self._lacks_group = False
@@ -150,7 +150,7 @@ class Consumer(TypedClient):
             self.jobs.gone.append((request, self.world.now))
 
 
-def typed_clients(world: "World", first_id: int, jobs: Jobs) -> list[Client]:
+def typed_clients(world: World, first_id: int, jobs: Jobs) -> list[Client]:
     """Return the clients of a plan with collections or queues."""
     plan, ids = world.plan, iter(range(first_id, FOREVER))
     clients: list[Client] = [CollectionClient(world, next(ids)) for _ in range(2 if plan.collections_us else 0)]

@@ -15,7 +15,7 @@ CHANGE_US = 1_000_000  # for this long it writes the same bytes again: the check
 class SteadyClient(OpenLoopClient):
     """Overwrites the ends of its own keys in turn, with SETRANGE. So a large store can change with little log."""
 
-    def __init__(self, world: "World", id: int) -> None:
+    def __init__(self, world: World, id: int) -> None:
         super().__init__(world, id)
         self.place, self.redirect, self.slow = AT_MASTER, False, False
         self.keys = cycle(b"rs%d" % number for number in range(world.plan.steady_keys))

@@ -24,7 +24,7 @@ TRIES = 3  # replicas that refuse a cursor, before the watcher takes a new one
 class Watcher:
     """One watcher. When the load ends it takes a last cursor, and is done when it has reached that."""
 
-    def __init__(self, world: "World", id: int) -> None:
+    def __init__(self, world: World, id: int) -> None:
         self.world, self.id = world, id
         self.random = random = Random(f"{world.seed} watcher {id}")
         self.database, self.pattern = random.choice(DATABASES), random.choice(PATTERNS)

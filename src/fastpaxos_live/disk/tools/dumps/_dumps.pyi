@@ -1,13 +1,13 @@
 """`room` is the size of the largest collection that a batch takes, as `Items` counts it."""
 
 from collections.abc import Callable, Iterable, Sequence
-from typing import Any, TypeAlias, TypeVar
+from typing import Any, TypeVar
 
 from ....codec.rdb_items import Item, Message
 from .snapshot import Scope
 
 _Label = TypeVar("_Label")
-_Side: TypeAlias = tuple[str, int, bytes] | bytes | None  # the type, deadline and digest of a key; or its note
+type _Side = tuple[str, int, bytes] | bytes | None  # the type, deadline and digest of a key; or its note
 
 class Patterns:
     """Chooses the keys that match a wanted pattern, if there is any, and no excluded one."""

@@ -24,7 +24,7 @@ class Live:
         self.collection = collection
         self.type = NAMES[collection.type]
 
-    def copy(self) -> "Live":
+    def copy(self) -> Live:
         """Return another one with the same members."""
         return Live(self.collection.share())
 

@@ -4,7 +4,7 @@ from collections import defaultdict
 from collections.abc import Iterable, Iterator, Sequence
 from functools import partial
 from itertools import groupby
-from typing import Any, TypeVar
+from typing import Any
 
 import redis
 
@@ -23,9 +23,6 @@ from ..read.tally import Tally, shown
 from .pieces import write_in_pieces
 from .spread import Spread
 from .target import Packed, Single, Target, packed
-
-K = TypeVar("K", bound=Single | Compound)
-S = TypeVar("S", bound=Batch | Single)
 
 BATCH_KEYS = 500
 BATCH_BYTES = 1 << 20
@@ -56,7 +53,7 @@ def copy(entries: Iterable[Batch | Entry | Compound], tally: Tally, target: Targ
     return count
 
 
-def batches(entries: Iterable[S | Compound]) -> Iterator[list[S] | Compound]:
+def batches[S: Batch | Single](entries: Iterable[S | Compound]) -> Iterator[list[S] | Compound]:
     """Yield entries in lists with a limited size, and each large collection alone, in their order."""
     batch: list[S] = []
     count = size = 0
@@ -92,7 +89,7 @@ def write(target: Target | Spread, batch: Sequence[Batch | Single]) -> None:
     target.at_master(attempt)
 
 
-def by_cell(target: Target | Spread, keys: Iterable[Batch | K]) -> dict[Target, list[Batch | K]]:
+def by_cell[K: Single | Compound](target: Target | Spread, keys: Iterable[Batch | K]) -> dict[Target, list[Batch | K]]:
     """Return the keys of each cell that gets some."""
     if not isinstance(target, Spread):
         return {target: [*keys]}
