@@ -56,6 +56,8 @@ EXTENSIONS = {
     "dumps": "fastpaxos_live.disk.tools.dumps._dumps",
     "pushes": "fastpaxos_live.host.pushes._compiled",
     "embed": "fastpaxos_live.embed._values",
+    "relay": "fastpaxos_live.proxy._relay",
+    "proxy": "fastpaxos_live.server.edge._proxy",
 }
 
 # Modules for work on the project itself: single steps of the reference, planted bugs, the code generator. Builds in
@@ -413,7 +415,7 @@ def wanted() -> list[str]:
     """Return the keys of the extensions to build."""
     names = os.environ.get("FPL_EXTENSIONS", "").replace(",", " ").split()
     names = ["core" if name == "probe" else name for name in names]  # which contains it
-    names += ["pushes", "dumps", "embed"] * ("core" in names)  # they go with that core
+    names += ["pushes", "dumps", "embed", "relay", "proxy"] * ("core" in names)  # they go with that core
     if unknown := set(names) - {*EXTENSIONS, "none"}:
         sys.exit(f"FPL_EXTENSIONS: there is no extension {min(unknown)}; there are: {', '.join(EXTENSIONS)}")
     return [name for name in EXTENSIONS if not names or name in names]

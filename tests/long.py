@@ -65,6 +65,7 @@ PARTS = {
     "releases": _tests(Kind.WAITS, "releases", "packaging", by_file=True),
     "redis": _tests(Kind.WAITS, "redis_server", "redis_clients", "queues", by_file=True),
     "cell": _tests(Kind.WAITS, "access", "tls", "pushes", "cell", "disk", "host", "server", "cli", "client", "lint"),
+    "proxy": _tests(Kind.WAITS, "proxy"),
     "deploy": _tests(Kind.WAITS, "bench", "deploy", by_file=True),
     "compat": Part(["make", "compat"], needs="redis-server"),
     "fuzz": Part(["make", "fuzz", f"ARGS=--seconds {15 * MORE}"]),

@@ -21,6 +21,8 @@ EXTENSIONS = (
     "disk.tools.dumps._dumps",
     "embed._values",
     "host.pushes._compiled",
+    "proxy._relay",
+    "server.edge._proxy",
     "scripts.lua._lua",
     "server.edge._edge",
 )

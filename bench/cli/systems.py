@@ -5,6 +5,7 @@ from collections.abc import Callable
 from dataclasses import replace
 from enum import StrEnum
 from functools import partial
+from pathlib import Path
 from typing import Annotated, Any
 
 import typer
@@ -25,6 +26,7 @@ from ..runs import failover_beside, saturation, workloads
 from ..runs import growth as growth_run
 from ..runs import outage as outage_run
 from ..runs import peers as peers_run
+from ..runs import proxy as proxy_run
 from ..runs import scripts as scripts_run
 from ..runs import tls as tls_run
 from ..systems import programs
@@ -211,9 +213,13 @@ def tls(as_json: AsJson = False, out: Out = OUT, rounds: Rounds = None, seconds:
     run(lambda console: tls_run.run(rounds or 3, seconds or 1.0, console), tls_run.show, as_json, out)
 
 
+def _proxy(as_json: bool, out: Path, rounds: int | None, seconds: float | None) -> None:
+    run(partial(proxy_run.run, rounds or 5, seconds or 1.0), proxy_run.show, as_json, out)
+
+
 def beside(
     load: Annotated[
-        str, typer.Argument(metavar="PRESET|WORKLOAD", help="quick, scripts, collections, tls, or a workload.")
+        str, typer.Argument(metavar="PRESET|WORKLOAD", help="quick, scripts, collections, tls, proxy, or a workload.")
     ] = "quick",
     as_json: AsJson = False,
     out: Out = OUT,
@@ -227,11 +233,12 @@ def beside(
     """Set a cell beside Redis under one load, with every write on disk.
 
     `quick` has SET and GET on both cores, `scripts` a Lua script, `collections` the other types and their memory, and
-    `tls` TLS on all connections. These four are also commands of their own. A workload is a file, or a preset that
-    `workloads` lists.
+    `tls` TLS on all connections. These four are also commands of their own. `proxy` sets the proxy beside HAProxy. A
+    workload is a file, or a preset that `workloads` lists.
     """
     presets: dict[str, Callable[..., None]] = {
         "quick": quick, "scripts": scripts, "tls": tls, "collections": partial(collections, redis=redis),
+        "proxy": _proxy,
     }  # fmt: skip
     if load.lower() in presets:
         if redis and load.lower() != "collections":

@@ -127,7 +127,7 @@ LEFT_OUT = {
     "a lone Redis refuses them": "asking cluster readonly readwrite sentinel",
     "operators and tests send them, once": (
         "bgrewriteaof bgsave save debug failover shutdown lolwut pfdebug fpl.cluster fpl.follow fpl.member fpl.upgrade "
-        "fpl.config fpl.tunnel"
+        "fpl.config fpl.proxy fpl.tunnel"
     ),
     "Redis has nothing like them, and each needs the reply before it": (
         "fpl.changes fpl.cursor fpl.session fpl.stopchanges"),

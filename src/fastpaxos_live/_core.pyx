@@ -285,7 +285,12 @@ cdef class Replica(LogInterface):
     def set_audience(self, count, bint is_here):
         self.count_receivers = count
         self.state.pushes.count_receivers = NULL if count is None else <void *>count
-        self.state.pushes.has_subscribers = is_here
+        self.state.pushes.has_subscribers = is_here or self.state.pushes.notes_positions
+
+    def note_positions(self, bint is_on):
+        self.state.pushes.notes_positions = is_on
+        self.state.pushes.has_subscribers |= is_on
+        messages_note_position(&self.state)
 
     def answer_scripts(self, answer not None):
         self.script_driver = answer

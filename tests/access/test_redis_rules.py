@@ -28,6 +28,8 @@ POWERS = {
     "fpl.member|cell": [["CONFIG GET a"]],
     "fpl.member|change": [[REPLICAOF, "SYNC", "FAILOVER", "CLUSTER MEET host 1", "CLUSTER FORGET id"]],
     "fpl.member|list": [["CLUSTER NODES"], ["ROLE"]],
+    "fpl.proxy|master": [["CLUSTER NODES"], ["ROLE"]],
+    "fpl.proxy|resume": [["SUBSCRIBE c"], ["PSUBSCRIBE c"], ["SSUBSCRIBE c"]],
     "fpl.stopchanges": [[SETTING]],
     "fpl.tunnel|open": [[REPLICAOF, "SYNC"]],  # the server dials out, and the admin port has all data
     "fpl.tunnel|send": [[REPLICAOF, "SYNC"]],
@@ -100,7 +102,7 @@ def test_no_user_gains_a_power(core: str, redis: Redis) -> None:
 @pytest.mark.parametrize("rules", ["+@all -flushall -flushdb -keys -debug", "+@admin +@read +@write +@pubsub"])
 def test_a_category_grants_an_own_command_with_its_twins(rules: str) -> None:
     cell = Guarded("python")
-    user_of(cell, f"{rules} +fpl.member|list")
+    user_of(cell, f"{rules} +fpl.member|list +fpl.proxy|master")
     admin = cell.connect(cell.serving)
     assert [command.name for command in OWN if admin.ask(f"ACL DRYRUN u {sample(command)}") != OK] == []
     assert may_download(cell) == {True}

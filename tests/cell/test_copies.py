@@ -40,6 +40,7 @@ LINES = """
     snapshot {copy}
     backup {copy} {file}
     archive {copy} {file} --metrics {free}
+    proxy {copy} --socket {file} --metrics {free}
     export {copy}
     compare {copy} {backup}
     deletions {copy}

@@ -38,7 +38,7 @@ def running(tmp_path_factory):
 def test_no_command_with_an_address_is_forgotten():
     commands = application([]).registered_commands
     found = {each.name for each in commands if "address" in inspect.signature(each.callback).parameters}
-    assert found | {"export"} == ASKING.keys() | {"serve", "archive"}  # which have tests of their own
+    assert found | {"export"} == ASKING.keys() | {"serve", "archive", "proxy"}  # which have tests of their own
 
 
 @pytest.mark.long

@@ -4,7 +4,7 @@ from math import inf
 
 import pytest
 
-from fastpaxos_live.client.requests import Wait, wait_of
+from fastpaxos_live.request_kinds import Wait, wait_of
 
 
 @pytest.mark.parametrize(("line", "wait"), [

@@ -44,12 +44,15 @@ MAY_IMPORT = {
     "config": BOTTOM | {"config", "disk", "peers", "text"},
     "service": BOTTOM | {"config", "disk", "host", "peers", "scripts", "service", "text", "__init__"},
     "ops": BOTTOM | {"client", "config", "disk", "host", "ops", "peers", "scripts", "server", "text", "__init__"}
-    | {"busy_machine", "multiop", "service", "testing"},
+    | {"busy_machine", "multiop", "proxy", "service", "testing"},
     "cli": BOTTOM | {"check", "cli", "client", "config", "disk", "host", "ops", "peers", "server", "sim", "text"}
-    | {"busy_machine", "mutants", "smc", "__init__"},
+    | {"busy_machine", "mutants", "proxy", "smc", "__init__"},
     "server": BOTTOM | {"config", "disk", "host", "peers", "scripts", "server", "service", "text", "__init__"},
-    "sim": BOTTOM | {"config", "disk", "host", "mutants", "peers", "service", "sim", "smc", "spec", "text", "__init__"},
-    "client": {"request_keys", "client", "multiop", "spec", "text", "watch"},
+    "sim": BOTTOM | {"config", "disk", "host", "mutants", "peers", "service", "sim", "smc", "spec", "text", "__init__"}
+    | {"proxy"},
+    "proxy": {"codec", "host", "proxy", "request_kinds", "spec", "text"},
+    "request_kinds": {"request_keys", "spec"},
+    "client": {"request_keys", "request_kinds", "client", "multiop", "spec", "text", "watch"},
     "request_keys": {"spec"},
     "text": {"text"},
     "multiop": {"request_keys"},
@@ -58,7 +61,7 @@ MAY_IMPORT = {
 }
 BELOW_SERVER = (
     "interfaces", "reference_core", "cores", "generated", "spec", "codec", "reference", "disk", "peers", "host",
-    "service")
+    "service", "proxy")
 OUTSIDE_WORLD = {
     "asyncio", "datetime", "multiprocessing", "os", "platform", "random", "resource", "secrets", "select", "selectors",
     "socket", "ssl", "structlog", "subprocess", "threading", "time", "uvloop",

@@ -16,6 +16,7 @@ from fastpaxos_live.mutants import (
     in_levels,
     in_log,
     in_members,
+    in_proxy,
     in_pushes,
     in_repairs,
     in_replica,
@@ -102,7 +103,8 @@ SCENARIO_OF = {
 IN_CODE = tuple(
     one for part in (
         in_log, in_catchup, in_store, in_replica, in_host, in_disk, in_levels, in_follower_reads, in_health, in_members,
-        in_scripts, in_feed, in_pushes, in_collections, in_slips, in_failover, in_cluster, in_repairs, in_service)
+        in_scripts, in_feed, in_pushes, in_collections, in_slips, in_failover, in_cluster, in_repairs, in_service,
+        in_proxy)
     for one in part.MUTANTS)
 AROUND = tuple(one for one in IN_CODE if one.name not in SCENARIO_OF)
 

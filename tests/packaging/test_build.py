@@ -52,7 +52,9 @@ class Checkout:
             shutil.copytree(ROOT / name, root / name, ignore=ignored)
         for name in ("setup.py", "pyproject.toml", "README.md", "LICENSE", ".gitignore"):
             shutil.copy(ROOT / name, root)
-        for name in "disk/tools/dumps/_dumps", "embed/_values", "host/pushes/_compiled", "check/_explore":
+        small = "disk/tools/dumps/_dumps", "embed/_values", "host/pushes/_compiled", "check/_explore"
+        (self.package / "proxy/_relay.pxd").unlink(missing_ok=True)
+        for name in *small, "proxy/_relay", "server/edge/_proxy":
             (self.package / f"{name}.pyx").write_text("ANSWER = 42\n")
         (self.package / "_core.pyx").write_text(CORE)
         (self.package / "toy.pxi").write_text(TOY)

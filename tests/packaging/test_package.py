@@ -96,7 +96,8 @@ def test_the_wheel_has_no_code_of_tests(built: Path) -> None:
     assert [name for name in names if of_tests.search(name)] == []
     assert sorted(name for name in names if re.search(r"\.(pyx|pxd|pxi|c|h)$", name)) == C_FILES
     assert sorted(Path(name).name.partition(".")[0] for name in names if name.endswith(".so")) == (
-        "_compiled _core _dumps _edge _explore _lua _values clocked count_syncs loadgen no_delay own_disk".split())
+        "_compiled _core _dumps _edge _explore _lua _proxy _relay _values clocked count_syncs loadgen no_delay "
+        "own_disk".split())
     assert {"fastpaxos_live/py.typed", "fastpaxos_live/reference/replica/state.py"} <= set(names)
     assert "fastpaxos_live/bench/load/bullmq.cjs" in names
     assert {f"fastpaxos_live/server/admin/page.{suffix}" for suffix in ("html", "css", "js")} <= set(names)

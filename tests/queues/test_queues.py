@@ -17,6 +17,7 @@ from fastpaxos_live.testing import Cell, wait_until
 APPS = Path(__file__).parent / "apps"
 PYTHON = [sys.executable, "-S"]  # without the packages of the environment
 REQUIREMENTS = {
+    "docket": ["pydocket"], "socketio": ["python-socketio", "redis"],
     "celery": ["celery[redis]"], "rq": ["rq"], "dramatiq": ["dramatiq[redis]"], "huey": ["huey", "redis"],
     "arq": ["arq"], "limits": ["limits[redis]"], "channels_redis": ["channels_redis"], "bullmq": ["bullmq", "ioredis"],
     "saq": ["saq[redis]", "typing_extensions"], "node-redis": ["redis"], "redis-commander": ["redis-commander"],

@@ -29,7 +29,7 @@ COMMANDS = tuple(name for commands in GROUPS.values() for name in commands)
 # Those that connect to a cell, and share the options of `access.py`.
 _TOOLS = (
     "status", "doctor", "snapshot", "backup", "export", "import", "compare", "member", "cluster", "upgrade", "profile",
-    "deletions", "undo", "config", "archive",
+    "deletions", "undo", "config", "archive", "proxy",
 )
 
 INTERRUPTED = 130  # what typer returns for a KeyboardInterrupt in a command

@@ -13,10 +13,10 @@ from ..ops.archive.archiver import Options
 from ..ops.archive.service import Service
 from ..ops.archive.store import open_store
 from ..ops.errors import CommandFailed
+from ..ops.metrics import parse_metrics
 from ..ops.remote.query import ADDRESS_HELP
 from ..server.logging import configure_logging
-from ..text import InputError, escape, parse_address
-from ..text.hosts import ANY
+from ..text import InputError, escape
 from .choices import seconds_option
 
 BARE_KEEP_S = 3600  # a smaller number without a unit may well mean days
@@ -63,7 +63,7 @@ def archive(
     """
     if url is None:
         raise InputError("Missing argument 'URL'.")
-    listens = None if metrics is None else parse_address(ANY + metrics if metrics.startswith(":") else metrics)
+    listens = parse_metrics(metrics)
     store, stop = open_store(url, is_patient=False), Event()
     configure_logging()
     service = Service(address, store, Options(keep or 0.0, base_every), one_cell, is_supervised=supervised)

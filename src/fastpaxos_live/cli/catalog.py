@@ -6,6 +6,7 @@ GROUPS = {
         "down": "Stop a local cell.",
         "init": "Write the files of a cell for several machines.",
         "serve": "Run one replica.",
+        "proxy": "Hide failovers from an application.",
     },
     "Look at a cell": {
         "status": "Show the replicas, and how many may fail.",
@@ -67,6 +68,7 @@ EXAMPLES = {
     "export": ("> keys.json", "nightly.fpl --format rdb > dump.rdb"),
     "compare": ("redis://old:6379 db1:7001", "nightly.fpl"),
     "backup": ("nightly.fpl", "db1:7001 nightly.fpl --limit 20MB"),
+    "proxy": ("db1:7001,db2:7001,db3:7001", "--config cell --port 6380 --metrics :9702"),
     "archive": ("db1:7001 /mnt/archive", "db1:7001 s3://backups/shop --keep 14d --metrics :9701"),
     "restore": (
         "nightly.fpl --data restored", "nightly.fpl --config cell --name a",

@@ -10,8 +10,10 @@ Beside those of redis-py, a request may have these options:
 import os
 import time
 from collections import deque
+from collections.abc import Callable
 from contextlib import suppress
 from math import inf
+from secrets import token_hex
 from typing import Any
 
 import redis
@@ -19,6 +21,7 @@ from redis.exceptions import AuthenticationError, AuthorizationError, BusyLoadin
 
 from ..multiop import split
 from ..request_keys import full_name
+from ..request_kinds import UNFLAGGED_WRITES, bytes_of, is_write, name_of
 from ..spec import phrases
 from ..text import InputError, parse_address
 from ..watch import LOST, CursorLost
@@ -36,12 +39,8 @@ from .requests import (
     READING_SCRIPTS,
     SCRIPTS,
     SENT_ONCE,
-    UNFLAGGED_WRITES,
-    bytes_of,
     code_of,
     is_in_doubt,
-    is_write,
-    name_of,
     needs_time,
     says,
 )
@@ -171,6 +170,31 @@ class Cell:
                 if session:
                     session.used = time.monotonic()
                     self._sessions.append(session)
+
+    def transacted(self, send: Callable[[Args], Steps[Any]], deadline: float) -> Steps[Any]:
+        """Return the reply to a transaction that watches keys, or None if it was not executed.
+
+        `send` sends it, with this request in place of EXEC. No other master has its tests, so it is never repeated.
+        """
+        session, token = (yield from self._session(deadline)), token_hex(8)
+        session.number += 1
+        try:
+            return (yield from send(("FPL.SESSION", session.id, session.number, b"EXEC")))
+        except (redis.ConnectionError, redis.TimeoutError, redis.ResponseError) as lost:
+            if code_of(lost) in NOT_DONE or says(lost, phrases.SESSION_ENDED):
+                session.used = -inf if says(lost, phrases.SESSION_ENDED) else session.used
+                return None
+            if isinstance(lost, redis.ResponseError) and not is_in_doubt(lost):
+                raise
+            try:
+                request = "FPL.SESSION", b"SETTLE", session.id, session.number, token.encode()
+                return (yield from self._repeated(request, {}, deadline))
+            except redis.RedisError as error:
+                if says(error, token):
+                    return None
+                raise error if str(error).startswith(phrases.DONE) else lost from None
+        finally:
+            self._sessions.append(session)
 
     def _session(self, deadline: float) -> Steps[Session]:
         with suppress(IndexError, redis.ResponseError):

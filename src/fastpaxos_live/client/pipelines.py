@@ -11,12 +11,13 @@ from redis.client import EMPTY_RESPONSE, NEVER_DECODE
 
 from ..multiop import split
 from ..request_keys import full_name
+from ..request_kinds import bytes_of, is_write, wait_of
 from ..spec import phrases
 from ..spec.limits import REQUEST_KEYS_MAX
 from ..spec.operations import PARTS_MAX
 from .attempts import Attempt
 from .connections import OF_STATE
-from .requests import NOT_DONE, SCRIPTS, bytes_of, code_of, is_in_doubt, is_read, is_refused, says, wait_of
+from .requests import NOT_DONE, SCRIPTS, code_of, is_in_doubt, is_read, is_refused, says
 from .routing import Args, Steps
 
 Stack = list[Any]
@@ -63,6 +64,7 @@ class _Pipelining:
 
     _plain: Any  # redis-py's class
     command_stack: Any
+    connection: Any
     connection_pool: Any
     explicit_transaction: bool
     response_callbacks: Any
@@ -133,7 +135,7 @@ class _Pipelining:
                 is_apart |= raise_on_error and (is_malformed or says(error, phrases.OVERSHOOT))
         yield from self._load_scripts()
         if self.watching:
-            results = yield from self._watched(request, is_atomic)
+            results = yield from self._watched(stack, request, is_atomic)
         elif not is_atomic and not has_state and (is_apart or self._seed.router.is_active):
             return (yield from self._one_by_one(stack, raise_on_error))
         else:
@@ -176,9 +178,7 @@ class _Pipelining:
             request = _request([
                 ("EVAL", sources[args[1]], *args[2:]) if args[0] == "EVALSHA" and args[1] in sources else args
                 for args in sent(stack)])
-        replies = iter((yield from self._seed.asked(request, {}))[1])
-        return _Unparsed(
-            options[EMPTY_RESPONSE] if EMPTY_RESPONSE in options else next(replies) for _, options in stack)
+        return _unparsed(stack, (yield from self._seed.asked(request, {}))[1])
 
     def _parsed(self, stack: Stack, results: list[Any], raise_on_error: bool) -> list[Any]:
         if raise_on_error:
@@ -218,13 +218,19 @@ class _Pipelining:
             raise results[0]
         return results
 
-    def _watched(self, request: Args, is_atomic: bool) -> Steps[list[Any]]:
+    def _watched(self, stack: Stack, request: Args, is_atomic: bool) -> Steps[list[Any]]:
         # After a WatchError the caller begins again, so it must mean that nothing was executed. redis-py also raises
         # one if it loses the reply to EXEC. A replica that has failed earlier is noticed before EXEC is sent.
         if refusal := self._seed.router.refusal(request):
             raise redis.RedisError(refusal)
+        settles = False
         with suppress(redis.ResponseError):
-            yield _called(self._plain.immediate_execute_command, self, "HELLO FPL")  # PING needs a right
+            settles = yield _called(self._plain.immediate_execute_command, self, "HELLO FPL EXEC")
+        if settles and is_atomic and all(_is_about_data(split(args)) for args in sent(stack)):
+            replies = yield from self._seed.transacted(partial(self._transaction, stack), self._seed.deadline())
+            if replies is None:
+                raise redis.WatchError("Watched variable changed.")
+            return _unparsed(stack, replies)
         try:
             results: list[Any] = yield _called(self._plain.execute, self, False)
         except redis.WatchError as error:
@@ -237,9 +243,34 @@ class _Pipelining:
             raise
         return results
 
+    def _transaction(self, stack: Stack, last: Args) -> Steps[Any]:
+        # Returns the reply to `last`. The error of a queued command takes the place of EXECABORT, as in redis-py.
+        connection, commands, refusal = self.connection, [("MULTI",), *sent(stack)], None
+        self.watching = False
+        yield _called(connection.send_packed_command, connection.pack_commands([*commands, last]), check_health=False)
+        for number, args in enumerate(commands):
+            try:
+                yield _called(connection.read_response)
+            except redis.ResponseError as error:
+                self.annotate_exception(error, number, args)
+                refusal = refusal or error
+        try:
+            return (yield _called(connection.read_response))
+        except redis.exceptions.ExecAbortError as error:
+            raise refusal or error from None
+
 
 class _Unparsed(list[Any]):
     """Replies that redis-py's callbacks have not seen."""
+
+
+def _unparsed(stack: Stack, replies: list[Any]) -> _Unparsed:
+    left = iter(replies)
+    return _Unparsed(options[EMPTY_RESPONSE] if EMPTY_RESPONSE in options else next(left) for _, options in stack)
+
+
+def _is_about_data(words: Any) -> bool:
+    return is_write(words[0]) or is_read(words) or full_name(words) in ("publish", "spublish")
 
 
 class Pipeline(_Pipelining, redis.client.Pipeline):

@@ -2,15 +2,14 @@
 
 import time
 from collections.abc import Callable, Sequence
-from contextlib import suppress
-from math import inf
-from typing import Any, NamedTuple
+from typing import Any
 
 import redis
 from redis.exceptions import ClusterDownError, MovedError, NoPermissionError, OutOfMemoryError, TryAgainError
 
 from .. import request_keys
-from ..request_keys import READ_OPTIONS, full_name
+from ..request_keys import full_name
+from ..request_kinds import Wait, is_write
 from ..spec import phrases
 from ..spec.commands import COMMANDS
 from .routing import Args
@@ -32,7 +31,6 @@ OF_CONNECTION = {
     "monitor": "use monitor()",
     **dict.fromkeys(("subscribe", "psubscribe", "ssubscribe"), "use pubsub()"),
 }
-UNFLAGGED_WRITES = {"eval", "evalsha", "fcall", "function load", "function delete", "function restore"}
 SCRIPTS = {"eval", "evalsha", "fcall"}
 READING_SCRIPTS = {f"{name}_ro" for name in SCRIPTS}
 # No session takes these, and a second copy would have an effect of its own. So has that of PUBLISH, but programs rely
@@ -40,10 +38,6 @@ READING_SCRIPTS = {f"{name}_ro" for name in SCRIPTS}
 SENT_ONCE = {
     "failover", "debug", "save", "bgsave", "bgrewriteaof", "sync", "client kill", "client reply", "client unblock"}
 LONG_WORDS = 5000  # the reply to a MultiOp with more may be too long for a session to keep
-# Which argument of a blocking command is its timeout, in seconds. XREAD and XREADGROUP have an option instead.
-TIMEOUTS = {
-    **dict.fromkeys(("blpop", "brpop", "blmove", "brpoplpush", "bzpopmin", "bzpopmax"), -1), "blmpop": 1, "bzmpop": 1,
-}  # fmt: skip
 
 
 def code_of(error: redis.RedisError) -> str:
@@ -56,20 +50,9 @@ def says(error: BaseException, *any_of: str) -> bool:
     return any(phrase in str(error) for phrase in any_of)
 
 
-def name_of(word: str | bytes) -> str:
-    """Return the name of a command in lower case."""
-    return (word.decode() if isinstance(word, bytes) else word).lower()
-
-
 def refusal(name: str) -> redis.RedisError:
     """Return the error for a command of OF_CONNECTION."""
     return redis.RedisError(f"there is no {name.upper()}: {OF_CONNECTION[name]}")
-
-
-def is_write(name: str | bytes) -> bool:
-    """Return whether this command may change data."""
-    command = COMMANDS.get(name_of(name))
-    return name_of(name) in UNFLAGGED_WRITES or (command is not None and "write" in command.flags.split())
 
 
 def is_read(words: Sequence[Any]) -> bool:
@@ -94,37 +77,6 @@ def is_in_doubt(error: redis.RedisError) -> bool:
 def is_refused(error: redis.RedisError) -> bool:
     """Return whether a request has failed for lack of a right, of memory or of disk space."""
     return isinstance(error, NoPermissionError | OutOfMemoryError) or code_of(error) in NO_ROOM
-
-
-class Wait(NamedTuple):
-    """What the arguments of a blocking command say about its wait."""
-
-    at: int  # the timeout
-    per_second: int  # its unit
-    seconds: float  # may be infinite
-    streams: int  # of XREAD: their keys and then their ids are the last arguments
-
-
-def bytes_of(word: Any) -> bytes:
-    """Return an argument, about as it is sent."""
-    return bytes(word) if isinstance(word, bytes | bytearray | memoryview) else str(word).encode(errors="replace")
-
-
-def wait_of(words: list[Any]) -> Wait | None:
-    """Return the wait of a request. None: it has none, or a mistake that the cell will name."""
-    name = name_of(words[0])
-    at, per_second, streams = TIMEOUTS.get(name, 0), 1, 0
-    with suppress(IndexError, ValueError):
-        if name in ("xread", "xreadgroup"):
-            options = request_keys.read_options(words)
-            keys_at = options.pop(b"STREAMS")
-            if not options.keys() <= READ_OPTIONS.keys():
-                return None
-            at, per_second = options.get(b"BLOCK", 0), 1000
-            streams = (len(words) - keys_at) // 2 if name == "xread" else 0
-        if at and 0 <= (timeout := (int if per_second > 1 else float)(bytes_of(words[at]))) < inf:
-            return Wait(at, per_second, timeout / per_second or inf, streams)
-    return None
 
 
 def waiting(words: list[Any], wait: Wait, ms: int) -> Callable[[], Args]:

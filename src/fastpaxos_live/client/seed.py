@@ -13,13 +13,14 @@ from redis.exceptions import ClusterDownError, NoPermissionError
 
 from ..multiop import split
 from ..request_keys import full_name
+from ..request_kinds import Wait, bytes_of, is_unblocked, name_of, wait_of
 from ..text import InputError, parse_address
 from . import routing
 from .attempts import WAIT_S_MAX, Attempt
 from .cell import Cell, InCluster
 from .connections import OF_STATE, UNASKED
 from .replicas import Replicas
-from .requests import OF_CONNECTION, Wait, bytes_of, name_of, refusal, wait_of, waiting
+from .requests import OF_CONNECTION, refusal, waiting
 from .routing import Args, Steps
 
 BLOCK_S = 10.0  # of one request of a blocking command
@@ -90,9 +91,9 @@ class Seed(Cell):
             ms = ceil(1000 * min(left_s, BLOCK_S))
             began, extra = time.monotonic(), {"extra_s": ms / 1000}
             reply = yield from self.router.send(waiting(words, wait, ms), options | extra, deadline + ms / 1000)
-            is_unblocked = time.monotonic() < began + 0.9 * ms / 1000  # by CLIENT UNBLOCK
+            is_early = is_unblocked(time.monotonic() - began, ms / 1000)
             is_last, left_s = left_s <= BLOCK_S, ends_at - time.monotonic()
-            if reply not in (None, [], {}) or is_last or is_unblocked or left_s <= 0:
+            if reply not in (None, [], {}) or is_last or is_early or left_s <= 0:
                 return reply
             yield from self._list_members()
             deadline = self.deadline()

@@ -130,6 +130,11 @@ def op_inner(data: bytes | memoryview, at: int) -> int:
     return at + OP_BYTES + ITEM_BYTES + int.from_bytes(data[at + OP_BYTES : at + OP_BYTES + 4], "little")
 
 
+def op_request(operation: bytes) -> int:
+    """Return the position of what an operation is about: of itself, or of the operation in a session's request."""
+    return op_inner(operation, 0) if op_code(operation, 0) == OP_SESSION else 0
+
+
 def op_parts(data: bytes | memoryview, at: int = 0) -> Iterator[bytes]:
     """Yield what the operation at `at` consists of: the parts of a MultiOp, or the operation itself."""
     if op_code(data, at) == OP_SESSION:

@@ -188,7 +188,7 @@ def demands_in(
         yield Demand(command, args[1] if len(args) > 1 else b"", keys_in(part, *command.key_uses()) if part else [])
     else:
         yield demand_of(command, args)
-    if nested and command.name == "fpl.session" and len(args) > 3:
+    if nested and command.name == "fpl.session" and len(args) > 3 and _option(args[1]) != b"SETTLE":
         yield from demands_in(args[3:], operation_of)
     at = 1
     while nested and command.name == "fpl.multiop" and at + 2 < len(args):

@@ -401,6 +401,9 @@ class ReplicaDriver(LogInterface, ReplicaTools, ReplicaCluster, Protocol):
         reply is 0. It is called in feeds and turns, and must not call the replica.
         """
 
+    def note_positions(self, is_on: bool) -> None:
+        """Make notices of all messages, and of the positions between them. After turning it off, set the audience."""
+
     def answer_scripts(self, answer: Callable[[list[bytes], int, int], bytes]) -> None:
         """Let scripts call the commands of `drain_calls`: `answer(args, resp, login)` returns the reply at once.
 

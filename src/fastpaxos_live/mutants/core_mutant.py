@@ -22,7 +22,7 @@ from .spec_mutant import SpecMutant, changed_source
 PACKAGE = Path(__file__).parents[1]
 SPEC = "spec/"
 REFERENCE = "reference/"
-AROUND_BOTH = ("host/", "disk/", "peers/", "service/", "config/", "generated/move")
+AROUND_BOTH = ("host/", "disk/", "peers/", "service/", "config/", "proxy/", "generated/move")
 _numbers = count(1)
 
 

@@ -16,8 +16,8 @@ PATH_BYTES_MAX = 107  # of Linux
 class UnixSocket:
     """A listening socket, and its file."""
 
-    def __init__(self, path: str, mode: int, data: Path) -> None:
-        """Listen, for the replica with that data directory. Raises OSError, whose text names the path."""
+    def __init__(self, path: str, mode: int, data: Path | None = None) -> None:
+        """Listen. `data` is the directory of a replica. Raises OSError, whose text names the path."""
         self.path = path
         self.address = quote(os.fsencode(path)), 0  # of each client, as in Redis; a space would break CLIENT LIST
         try:
@@ -43,10 +43,10 @@ class UnixSocket:
                 os.unlink(self.path)
 
 
-def _check(path: str, data: Path) -> None:
+def _check(path: str, data: Path | None) -> None:
     if len(os.fsencode(path)) > PATH_BYTES_MAX:
         raise OSError(f"the path of a socket has at most {PATH_BYTES_MAX} bytes")
-    if Path(os.path.realpath(path)).is_relative_to(os.path.realpath(data)):  # `restore` would refuse the directory
+    if data and Path(os.path.realpath(path)).is_relative_to(os.path.realpath(data)):  # `restore` would refuse it
         raise OSError("the data directory is only for the replica's data")
 
 

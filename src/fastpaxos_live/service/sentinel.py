@@ -44,9 +44,11 @@ class Sentinel:
             if self._lost_at is None:
                 self._lost_at = self._runtime.now()
             return None
-        before = self._named
+        before, was_lost = self._named, self._lost_at is not None
         self._named = master
         self._lost_at = None
+        if was_lost or before != master:
+            self._hub.history.tell_of_master()
         if before is not None and before.client != master.client:
             self._announce(before, master)
         return master

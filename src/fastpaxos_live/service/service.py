@@ -42,6 +42,7 @@ from .commands.failover import FailoverCommands
 from .commands.feed import FeedCommands
 from .commands.members import MemberCommands
 from .commands.memory import MemoryCommands
+from .commands.proxy import ProxyCommands
 from .commands.pubsub import PubsubCommands
 from .commands.saving import SavingCommands
 from .commands.sentinel import SentinelCommands
@@ -191,6 +192,7 @@ class Service:
             self._config_commands,
             WaitCommands(replica, runtime, cell, self.settings, self.copies, self.syncs),
             SentinelCommands(replica, runtime, cell, self.sentinel, messages),
+            ProxyCommands(host.context, cell, self.hub, self.sentinel),
             UserCommands(runtime, system, cell, self.access, self.table),
             ClusterCommands(replica, cell, clients, self.agent),
             MemberCommands(host.context, cell),

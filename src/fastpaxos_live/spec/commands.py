@@ -388,6 +388,15 @@ GROUPS["server"] = [
         Command("list", "", DESCRIBING, "0.2.0", "Returns the members as JSON."),
         help_since="0.2.0"),
     container(
+        "fpl.proxy", "0.8.0", "Serves `fastpaxos-live proxy`.",
+        Command(
+            "master", "", "noscript no_multi skip_slowlog", "0.8.0", "Describes the master, and pushes each change.",
+            acl="@connection"),
+        Command(
+            "resume", "[position]", "noscript no_multi skip_slowlog", "0.8.0",
+            "Gives pushes a position, or begins with the messages after one.", acl="@pubsub"),
+        help_since="0.8.0"),
+    container(
         "fpl.tunnel", "0.5.0", "Leads a tool that reaches only this port to another port of the cell.",
         Command(
             "open", "address", "admin noscript no_multi skip_slowlog", "0.5.0",
@@ -509,7 +518,8 @@ GROUPS["transactions"] = [
         "Evaluates tests, and executes the commands for their outcome, atomically.", Core("multiop"),
         "that of its parts", acl="@keyspace @transaction"),
     Command(
-        "fpl.session", "<OPEN|CLOSE session|session number command [arg...]>", "write denyoom", "0.1.0",
+        "fpl.session", "<OPEN|CLOSE session|SETTLE session number token|session number command [arg...]>",
+        "write denyoom", "0.1.0",
         "Executes a request exactly once, however often it is repeated.", Core("session"), "that of its parts",
         acl="@keyspace @transaction"),
     Command(

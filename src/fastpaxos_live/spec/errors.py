@@ -107,6 +107,9 @@ ERR_FREQ = (
 )
 ERR_NO_SESSION = b"-NOSESSION nothing was done: this session has expired, was closed, or never began\r\n"
 ERR_SESSIONS = refusal("sessions", b"-ERR too many sessions: at most %d\r\n") % SESSIONS_MAX
+ERR_SESSION_EXEC = b"-TRYAGAIN nothing was done: only the master executes EXEC in a session\r\n"
+ERR_SESSION_LATE = b"-ERR nothing was done: in a session, a transaction can change only data\r\n"
+ERR_SETTLED = b"-NOTDONE "  # the reply of a number that SETTLE has used up begins so, and ends with its token
 ERR_EARLIER = b"-ERR nothing was done: this session has had a later request\r\n"
 ERR_OTHER_RESP = b"-ERR this was done, but its reply is in another version of RESP\r\n"
 ERR_NOT_KEPT = refusal(
@@ -184,6 +187,9 @@ ERR_CLUSTER_SORT = b"-ERR SORT with GET, or with a pattern in BY, is denied in c
 ERR_CLUSTER_FLUSH = b"-ERR nothing was done: slots are moving to this cell, try again when they have arrived\r\n"
 
 # Refusals at admission.
+ERR_PROXY_TOO_LARGE = refusal(
+    "request_size", b"-ERR request too large: the proxy takes a quarter of its --memory, and at most 128 MiB\r\n"
+)
 ERR_TOO_LARGE = refusal(
     "request_size",
     b"-ERR request too large: at most %d bytes an argument and %d in all, which [limits] value_bytes_max and "

@@ -477,6 +477,17 @@ class MarkRecord:
     its reply, or empty if that is too long or, below level 8, the script has published"""
 
 
+class PositionRecord:
+    """A place in the order of the messages, which is the same at all replicas."""
+
+    epoch: u64
+    """of the master that has sent them"""
+    serial: u64
+    """of its last frame"""
+    logged: u64
+    """as in PublishedRecord"""
+
+
 class PublishedRecord:
     """What ends a PUBLISHED. All of it is about the frames of that epoch up to this one."""
 

@@ -89,6 +89,8 @@ LEVEL_UNDECLARED = 8
 """the master tells a tracked connection's replica which keys its scripts have read without declaring them"""
 LEVEL_MANY_PARTS = 8
 """a MultiOp may have more than PARTS_MAX parts, so that only its bytes and keys limit a transaction"""
+LEVEL_SETTLING = 8
+"""each possible master settles the numbers of sessions, takes EXEC in one, and keeps long replies for a while"""
 LEVEL_RECEIPTS = 8
 """PUBLISH waits for receipts, promises and epochs name the last message, and marks answer writes that publish"""
 LEVEL_RUNS = 8

@@ -173,6 +173,8 @@ LIBRARIES_BYTES_MAX = 4 << 20  # of all libraries: each change logs all of them
 # All replicas must agree on the next three.
 SESSIONS_MAX = 16 << 10  # with the longest replies they take a gigabyte
 SESSION_REPLY_BYTES_MAX = 64 << 10  # the longest reply that is kept for a repetition of the request
+LONG_REPLIES_BYTES_MAX = 32 << 20  # of the last longer ones, which a replica keeps outside of the state
+LONG_REPLY_MS = 60_000  # for at least this long, if there is room
 SESSION_MS = 600_000  # a session's time to live after a request: no client retries for that long
 SESSION_ID_BYTES_MAX = 48  # at least two numbers and a dash; with a longer one, a request might exceed a frame
 ENTRY_HEAD = 20  # bytes of an entry besides its key and value. Both cores count the memory of the compiled one

@@ -31,6 +31,8 @@ TWINS = {
     "fpl.member|cell": "config|get",
     "fpl.member|change": "replicaof sync failover cluster|meet cluster|forget",
     "fpl.member|list": "cluster|nodes or role",
+    "fpl.proxy|master": "cluster|nodes or role",
+    "fpl.proxy|resume": "subscribe or psubscribe or ssubscribe",
     "fpl.stopchanges": "config|set",
     "fpl.tunnel|open": "replicaof sync",
     "fpl.tunnel|send": "replicaof sync",

@@ -15,8 +15,9 @@ from fastpaxos_live.codec.ops import op_encode
 from fastpaxos_live.disk.snapshots import living
 from fastpaxos_live.reference.commands.request import REPLY, WRITE
 from fastpaxos_live.spec.errors import ERR_NO_SESSION
-from fastpaxos_live.spec.levels import LEVEL_IDLE_SESSIONS
+from fastpaxos_live.spec.levels import LEVEL_IDLE_SESSIONS, LEVEL_SETTLING
 from fastpaxos_live.spec.limits import (
+    LONG_REPLY_MS,
     SESSION_ID_BYTES_MAX,
     SESSION_MS,
     SESSION_REPLY_BYTES_MAX,
@@ -55,10 +56,6 @@ TALKS = {
     "FPL.SESSION none 1 INCR n; EXISTS n": "-NOSESSION 0",
 }  # fmt: skip
 WITHIN = "this command is not allowed in FPL.SESSION"
-VARIES = (
-    "TTL, PTTL, HTTL, HPTTL, OBJECT, MEMORY, SCAN, KEYS, RANDOMKEY, reads of random members or idle times, and PUBLISH "
-    "are not allowed in a write of FPL.SESSION"
-)
 NUMBER = "the number of a request must be an integer above 0"
 REFUSED = {
     "FPL.SESSION": "wrong number of arguments for 'fpl.session' command",
@@ -78,10 +75,6 @@ REFUSED = {
     "S 1 fpl.session OPEN": WITHIN,
     "S 1 FPL.MULTIOP THEN 2 FPL.SESSION OPEN": "this command is not allowed in FPL.MULTIOP",
     "FPL.MULTIOP THEN 2 FPL.SESSION OPEN": "this command is not allowed in FPL.MULTIOP",
-    "S 1 FPL.MULTIOP THEN 2 INCR n THEN 2 PTTL n": VARIES,
-    "S 1 FPL.MULTIOP THEN 2 INCR n THEN 2 SCAN 0": VARIES,
-    "S 1 FPL.MULTIOP THEN 2 INCR n THEN 3 OBJECT ENCODING n": VARIES,
-    "S 1 FPL.MULTIOP THEN 2 INCR n ELSE 1 RANDOMKEY": VARIES,
 }  # fmt: skip
 
 
@@ -111,13 +104,19 @@ def test_a_reply_is_repeated_in_its_version_of_resp(make: Any) -> None:
 
 @PROBES
 @pytest.mark.parametrize("more", [0, 1])
-def test_only_a_long_reply_is_not_repeated(make: Any, more: int) -> None:
+def test_a_long_reply_is_repeated_only_for_a_while(make: Any, more: int) -> None:
     size = SESSION_REPLY_BYTES_MAX - len(b"$65536\r\n\r\n") + more
     probe = make(SEED, 1 << 20, 2)
+    probe.set_level(LEVEL_SETTLING)
     probe.feed(request(b"FPL.SESSION", b"OPEN") + request(b"SET", b"k", b"v" * size), T)
     asked = request(b"FPL.SESSION", FIRST.encode(), b"1", b"GETDEL", b"k")
     first, again = probe.feed(asked, T), probe.feed(asked, T)
     assert first == b"$%d\r\n%b\r\n" % (size, b"v" * size)
+    assert again == first
+    later = T + LONG_REPLY_MS + 1
+    other = probe.feed(request(b"FPL.SESSION", b"OPEN"), later).split()[1]
+    probe.feed(request(b"FPL.SESSION", other, b"1", b"INCR", b"n"), later)
+    again = probe.feed(asked, later)
     assert again == first if not more else again.startswith(b"-ERR this was done, but its reply is too long")
     assert probe.feed(request(b"EXISTS", b"k"), T) == b":0\r\n"
 

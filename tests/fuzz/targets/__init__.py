@@ -7,6 +7,7 @@ from tests.fuzz.targets.dumps import Chunks, Dumps, Replies
 from tests.fuzz.targets.frames import Frames, Peer, Values
 from tests.fuzz.targets.handshake import Handshakes
 from tests.fuzz.targets.payloads import Payloads, Words
+from tests.fuzz.targets.relay import Relayed
 from tests.fuzz.targets.resp import Resp
 from tests.fuzz.targets.texts import Configurations, Specifications
 
@@ -14,6 +15,6 @@ TARGETS: dict[str, Target] = {
     target.name: target
     for target in (
         Resp(), Frames(), Values(), Peer(), Groups(), Directories(), Handshakes(), Configurations(), Specifications(),
-        Rules(), Logins(), Payloads(), Words(), Dumps(), Chunks(), Replies(),
+        Rules(), Logins(), Payloads(), Words(), Dumps(), Chunks(), Replies(), Relayed(),
     )
 }  # fmt: skip

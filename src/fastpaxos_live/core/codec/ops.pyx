@@ -47,6 +47,11 @@ cdef inline const char *db_inner(const char *op) noexcept nogil:
     return op + OP_BYTES + ITEM_BYTES + xx_u32(op + OP_BYTES)
 
 
+cdef inline const char *db_request(const char *op) noexcept nogil:
+    # Return what an operation is about: itself, or the operation in a session's request.
+    return db_inner(op) if db_op_code(op) == OP_SESSION else op
+
+
 # Walks over what an operation consists of: the parts of a MultiOp, or the operation itself.
 cdef struct Parts:
     const char *next  # the next one
@@ -54,8 +59,7 @@ cdef struct Parts:
 
 
 cdef inline void db_parts(const char *op, Parts *parts) noexcept nogil:
-    if db_op_code(op) == OP_SESSION:
-        op = db_inner(op)
+    op = db_request(op)
     parts.next = op
     parts.end = op + db_op_size(op)
     if CONTAINERS[db_op_code(op)]:

@@ -17,11 +17,12 @@ cdef uint64_t db_kept_bound(Databases *all, const Item *request, const Growths *
     # before.
     cdef Entry *entry = db_entry(all.of[SESSIONS_AT], request.key, request.key_size)
     cdef uint64_t size = entry.value_size if entry != NULL else 0
+    cdef const Buf *whole = db_long_reply(all, request, entry) if entry != NULL else NULL
     cdef uint32_t i
     for i in range(growths.count):
         if growths.items[i].places.cleared:
             size = u64_max(size, db_grown(growths.items[i], db_place(request)).made)
-    return u64_min(size, SESSION_REPLY_BYTES_MAX)
+    return u64_min(size, SESSION_REPLY_BYTES_MAX) if whole == NULL else buf_size(whole) - SESSION_BYTES
 
 
 cdef uint64_t db_parts_bound(Databases *all, const char *op, const Growths *growths) noexcept nogil:

@@ -6,12 +6,14 @@
 # time.
 
 cdef int resp_session(const RespRequest *q, const RespCommand *row) noexcept nogil:
-    # Encode `OPEN`, `CLOSE session`, or `session number command...`.
+    # Encode `OPEN`, `CLOSE session`, `SETTLE session number token`, or `session number command...`.
     cdef size_t before = buf_size(q.op)
     cdef RespParser words = q.parser[0]
     cdef RespName name
     cdef int64_t number = 0
     cdef uint16_t command
+    cdef uint32_t id
+    cdef const char *inner
     cdef int kind = RESP_CALL
     resp_option(q, 1, &name)
     if q.argc == 2 and resp_is(&name, b"OPEN"):
@@ -20,43 +22,64 @@ cdef int resp_session(const RespRequest *q, const RespCommand *row) noexcept nog
         return resp_operation(q, OP_SESSION_CLOSE, 0, 0, 2, 1)
     if q.argc < 4:
         return resp_error(q, REPLY_ERR_SYNTAX)
-    if not resp_integer(q, 2, &number) or number <= 0:
+    id = 2 if q.argc == 5 and resp_is(&name, b"SETTLE") else 1
+    if not resp_integer(q, id + 1, &number) or number <= 0:
         return resp_error(q, b"the number of a request must be an integer above 0")
-    if resp_size(q, 1) > SESSION_ID_BYTES_MAX:   # no session has such an id
+    if resp_size(q, id) > SESSION_ID_BYTES_MAX:   # no session has such an id
         return resp_error(q, REPLY_ERR_NO_SESSION)
+    if id == 2:
+        return resp_settle(q, number)
     words.args += 3
     words.argc -= 3
     resp_word(q, 3, &name)
     if not resp_is_long(&name, b"FPL.SESSION"):
         kind = resp_encode(&words, q.data, q.resp, q.database, q.op, q.reply, &command)
+    if kind == RESP_REPLY or (kind == RESP_EXEC and q.argc == 4):   # replica/transaction.pyx encloses a transaction
+        return kind
     if kind > RESP_REPLY:
         q.op.end = q.op.start + before
         return resp_error(q, b"this command is not allowed in FPL.SESSION")
-    if kind != RESP_WRITE:
-        return RESP_REPLY if kind == RESP_REPLY else RESP_NEWER
-    if not db_repeatable(q.op.data + q.op.start + before):
+    inner = q.op.data + q.op.start + before
+    if BLOCKS[db_op_code(inner)] and kind == RESP_WRITE and not db_repeatable(inner):   # a try can't run on the copies
         q.op.end = q.op.start + before
-        return resp_error(
-            q,
-            b"TTL, PTTL, HTTL, HPTTL, OBJECT, MEMORY, SCAN, KEYS, RANDOMKEY, reads of random members or idle times, "
-            b"and PUBLISH are not allowed in a write of FPL.SESSION")
-    resp_enclose(q, before, number)
+        return resp_error(q, b"reads of idle times are not allowed in a write of FPL.SESSION that may block")
+    if db_needs_session(inner):
+        db_enclose(q.op, before, resp_text(q, 1), resp_size(q, 1), number, q.resp)
     return RESP_NEWER   # the operation in it decides
 
 
-cdef void resp_enclose(const RespRequest *q, size_t before, int64_t number) noexcept nogil:
-    # Make the operation after the first `before` bytes the request of a session with this number.
-    cdef uint32_t inner = <uint32_t>(buf_size(q.op) - before), id = resp_size(q, 1)
-    cdef uint32_t head = OP_BYTES + ITEM_BYTES + id
+cdef int resp_settle(const RespRequest *q, int64_t number) noexcept nogil:
+    cdef char reply[2 * SESSION_ID_BYTES_MAX]
+    cdef const char *token = resp_text(q, 4)
+    cdef size_t before = buf_size(q.op), size = resp_size(q, 4), i
+    if not 0 < size <= SESSION_ID_BYTES_MAX:
+        return resp_error(q, REPLY_ERR_SYNTAX)
+    for i in range(size):
+        if not (c'0' <= token[i] <= c'9' or c'a' <= token[i] | 32 <= c'z'):
+            return resp_error(q, REPLY_ERR_SYNTAX)
+    size = snprintf(reply, sizeof(reply), b"%s%.*s\r\n", REPLY_ERR_SETTLED, <int>size, token)
+    db_op_add(q.op, OP_REPLY, 0, 0, b"", 0, reply, <uint32_t>size)
+    db_enclose(q.op, before, resp_text(q, 2), resp_size(q, 2), number, q.resp)
+    return RESP_NEWER
+
+
+cdef inline bint db_needs_session(const char *op) noexcept nogil:
+    # Whether a second copy of this operation would have an effect of its own.
+    return not READS[db_op_code(op)] or db_op_has(op, PUBLISHES)
+
+
+cdef void db_enclose(Buf *op, size_t before, const char *id, uint32_t size, int64_t number, int resp) noexcept nogil:
+    # Make the operation after the first `before` bytes the request of a session. What follows it stays behind it.
+    cdef uint32_t inner = db_op_size(op.data + op.start + before), head = OP_BYTES + ITEM_BYTES + size
     cdef char *at
-    buf_reserve(q.op, head)
-    at = q.op.data + q.op.start + before
-    memmove(at + head, at, inner)
-    q.op.end += head
-    db_op_header(at, head + inner, 1, number, OP_SESSION, SESSION_RESP3 if q.resp == 3 else 0)
-    memcpy(at + OP_BYTES, &id, 4)
+    buf_reserve(op, head)
+    at = op.data + op.start + before
+    memmove(at + head, at, buf_size(op) - before)
+    op.end += head
+    db_op_header(at, head + inner, 1, number, OP_SESSION, SESSION_RESP3 if resp == 3 else 0)
+    memcpy(at + OP_BYTES, &size, 4)
     memcpy(at + OP_BYTES + 4, &inner, 4)
-    memcpy(at + OP_BYTES + ITEM_BYTES, resp_text(q, 1), id)
+    memcpy(at + OP_BYTES + ITEM_BYTES, id, size)
 
 
 cdef Store *db_sessions(Databases *all) noexcept nogil:
@@ -141,6 +164,7 @@ cdef bint db_answered(DbCall *call, const Item *request, const SessionRecord *ne
     cdef Store *s = db_sessions(call.all)
     cdef Entry *entry = db_entry(s, request.key, request.key_size)
     cdef SessionRecord last
+    cdef const Buf *whole
     if entry == NULL:
         reply_text(call.out, REPLY_ERR_NO_SESSION)
         return True
@@ -153,8 +177,51 @@ cdef bint db_answered(DbCall *call, const Item *request, const SessionRecord *ne
     elif new.resp != last.resp:
         reply_text(call.out, REPLY_ERR_OTHER_RESP)
     elif call.out != NULL:
-        buf_add(call.out, db_value(entry) + SESSION_BYTES, entry.value_size - SESSION_BYTES)
+        whole = db_long_reply(call.all, request, entry)
+        if whole != NULL:
+            buf_add(call.out, whole.data + SESSION_BYTES, buf_size(whole) - SESSION_BYTES)
+        else:
+            buf_add(call.out, db_value(entry) + SESSION_BYTES, entry.value_size - SESSION_BYTES)
     return True
+
+
+cdef const Buf *db_long_reply(const Databases *all, const Item *request, Entry *session) noexcept nogil:
+    # Return the value that a session would have if its last reply were not too long; NULL if that is not known here.
+    cdef const LongReply *one = <const LongReply *>(all.long_replies.data + all.long_replies.start)
+    cdef size_t i
+    if not buf_size(&all.long_replies) or session.value_size != SESSION_BYTES + strlen(REPLY_ERR_NOT_KEPT):
+        return NULL
+    for i in range(buf_size(&all.long_replies) // sizeof(LongReply)):
+        if one[i].id_size == request.key_size and not memcmp(one[i].id, request.key, request.key_size):
+            if not memcmp(one[i].value.data, db_value(session), SESSION_BYTES):   # the same number
+                return &one[i].value
+    return NULL
+
+
+cdef void db_keep_long(DbCall *call, const Item *request, Buf *value) noexcept nogil:
+    # Take over this value of a session if its reply is long, and leave one with an error. Each replica has computed
+    # the reply. It is no part of the state, so one that has restarted may lack it.
+    cdef Databases *all = call.all
+    cdef size_t size = buf_size(value) - SESSION_BYTES
+    cdef size_t kept = size if SESSION_REPLY_BYTES_MAX < size <= LONG_REPLIES_BYTES_MAX else 0
+    cdef LongReply one
+    kept *= all.level >= LEVEL_SETTLING
+    while buf_size(&all.long_replies):
+        one = (<const LongReply *>(all.long_replies.data + all.long_replies.start))[0]
+        if one.time_ms + LONG_REPLY_MS >= call.time_ms and all.long_bytes + kept <= LONG_REPLIES_BYTES_MAX:
+            break
+        db_drop_long_reply(all)
+    if kept:
+        memset(&one, 0, sizeof(one))
+        one.time_ms, one.id_size = call.time_ms, request.key_size
+        memcpy(one.id, request.key, u64_min(request.key_size, SESSION_ID_BYTES_MAX))
+        one.value, value[0] = value[0], one.value
+        buf_add(value, one.value.data, SESSION_BYTES)
+        buf_add(&all.long_replies, &one, sizeof(one))
+        all.long_bytes += kept
+    if size > SESSION_REPLY_BYTES_MAX:
+        value.end = SESSION_BYTES
+        reply_text(value, REPLY_ERR_NOT_KEPT)
 
 
 cdef void db_run_session(DbCall *call) noexcept nogil:
@@ -184,9 +251,8 @@ cdef void db_run_session(DbCall *call) noexcept nogil:
     if value.data[SESSION_BYTES] == FRUITLESS:   # its client waits, and the next try has the same number
         buf_free(&value)
         return
-    if buf_size(&value) - SESSION_BYTES > SESSION_REPLY_BYTES_MAX:
-        value.end = SESSION_BYTES
-        reply_text(&value, REPLY_ERR_NOT_KEPT)
+    if buf_size(&value) - SESSION_BYTES > SESSION_REPLY_BYTES_MAX or buf_size(&call.all.long_replies):
+        db_keep_long(call, &request, &value)
     db_put_session(call, request.key, request.key_size, &value)
     buf_free(&value)
 

@@ -200,14 +200,20 @@ cdef inline void access_charge(ReplicaState *replica) noexcept nogil:
     buf_trim(&replica.access.demand.keys, IDLE_BYTES)
 
 
+cdef inline bint access_settles(const RespRequest *q, uint32_t first) noexcept nogil:
+    cdef RespName name
+    resp_option(q, first + 1, &name)
+    return resp_is(&name, b"SETTLE")
+
+
 cdef bint access_bind_session(Client *c, const RespRequest *q) noexcept nogil:
     # A session repeats its last reply to whoever names it, and ids can be guessed. So the ids of a restricted user end
     # with that of the user, and it can name no others. Return False if it does.
-    cdef uint32_t at = 2 if q.argc == 3 else 1
+    cdef uint32_t at = 2 if q.argc == 3 or (q.argc == 5 and access_settles(q, 0)) else 1
     cdef int64_t user = c.grant.user
     cdef char end[24]
     cdef size_t size = 1 + integer_format(user, end + 1)
-    if db_op_code(request_op(c)) == OP_SESSION_OPEN:
+    if q.argc == 2:   # OPEN
         memcpy(c.request.data.data + OPERATION_ARG_AT, &user, sizeof(user))
         return True
     end[0] = c'u'
@@ -259,7 +265,7 @@ cdef int access_request(
     reason = users_denial(&access.users, grant, &access.demand)
     if reason or not nested:
         return reason
-    if row.encode == resp_session and first + 3 < end:
+    if row.encode == resp_session and first + 3 < end and not access_settles(q, first):
         return access_request(access, grant, q, first + 3, end, True)
     return access_multiop(access, grant, q, row, first + 1, end) if row.encode == resp_multiop else 0
 
@@ -345,12 +351,12 @@ cdef int access_multiop(
 cdef int access_parts(Access *access, const LoginRecord *grant, const char *op, size_t size) noexcept nogil:
     # Return the denial of a transaction, whose requests are operations by now, or 0. Its tests were checked as WATCH.
     cdef const char *end = op + db_op_size(op)
-    cdef const char *part = op + OP_BYTES + ITEM_BYTES
+    cdef const char *part = db_request(op) + OP_BYTES + ITEM_BYTES
     cdef size_t at = db_op_size(op)
     cdef uint16_t number
     cdef uint32_t _
     cdef int reason = 0
-    for _ in range(db_op_counted(db_op_arg(op), 0)):
+    for _ in range(db_op_counted(db_op_arg(db_request(op)), 0)):
         part += db_op_size(part)
     if part == end or db_op_code(part) != OP_USERS or part + db_op_size(part) != end:
         access_demand(access, resp_named(b"EXEC"), b"", 0)

@@ -11,6 +11,7 @@ cdef struct Arrivals:
     Buf early               # frames of epochs that have not begun here
     Buf logged              # messages of applied entries that no frame has brought yet: a u64 instance, an operation
     uint64_t dropped_until  # the last instance with such a message that did not fit
+    uint64_t missed_until   # the last one with such a message that nobody wanted
     Serial last_relay       # see interfaces.MessageState
 
 
@@ -53,6 +54,15 @@ cdef void arrivals_take(ReplicaState *replica, const Head *h, const char *payloa
     if serial_is_before(a.newest, serial):
         a.newest = serial
         pushes_take(replica, h.extra, payload, size)
+    if h.sent:
+        arrivals_note_position(replica)
+
+
+cdef inline void arrivals_note_position(ReplicaState *replica) noexcept nogil:
+    # Tell the driver where the messages stand, unless an entry's are incomplete, or could become so.
+    cdef const Arrivals *a = &replica.messages.arrivals
+    if not a.is_split and a.missed_until <= a.sent_until:
+        pushes_note_position(replica, a.newest, a.sent_until, 0)
 
 
 cdef bint arrivals_shows_gap(const Arrivals *a, const Head *h, size_t size) noexcept nogil:
@@ -67,9 +77,11 @@ cdef void arrivals_keep(ReplicaState *replica, const char *op) noexcept nogil:
     cdef Arrivals *a = &replica.messages.arrivals
     cdef uint64_t instance = log_applied(&replica.log)
     debug_expect(db_op_code(op) == OP_PUBLISH, b"only a message is kept")
-    if instance <= a.sent_until or a.newest.epoch > replica.dbs.shared.epoch or not arrivals_is_wanted(replica):
+    if instance <= a.sent_until or a.newest.epoch > replica.dbs.shared.epoch:
         return
-    if buf_size(&a.logged) + sizeof(instance) + db_op_size(op) > HELD_BYTES_MAX:
+    if not arrivals_is_wanted(replica):
+        a.missed_until = instance
+    elif buf_size(&a.logged) + sizeof(instance) + db_op_size(op) > HELD_BYTES_MAX:
         a.dropped_until = instance
     else:
         buf_add(&a.logged, &instance, sizeof(instance))
@@ -83,12 +95,13 @@ cdef void arrivals_end_epoch(ReplicaState *replica, Serial last, bint was_master
     cdef bint has_frames = was_master or (last.epoch > 0 and not serial_is_before(a.newest, last))
     if a.newest.epoch < epoch:
         if has_frames and not a.is_split and a.dropped_until <= a.sent_until:
-            arrivals_take_logged(replica, replica.pushes.relays if was_master else a.relays)
+            arrivals_take_logged(replica, replica.pushes.relays if was_master else a.relays, was_master)
         else:
             arrivals_miss_epoch(replica)
         a.newest, a.sent_until, a.relays, a.is_split = Serial(epoch, 0), 0, 0, False
     buf_trim(&a.logged, 0)
-    a.dropped_until = 0
+    a.dropped_until = a.missed_until = 0
+    arrivals_note_position(replica)
 
 
 cdef void arrivals_take_early(ReplicaState *replica) noexcept nogil:
@@ -104,14 +117,22 @@ cdef void arrivals_take_early(ReplicaState *replica) noexcept nogil:
     buf_trim(&a.early, 0)
 
 
-cdef void arrivals_take_logged(ReplicaState *replica, uint64_t relays) noexcept nogil:
+cdef void arrivals_take_logged(ReplicaState *replica, uint64_t relays, bint was_master) noexcept nogil:
+    # A subscriber of another replica may have had some of these in frames, which one of a former master can't.
     cdef Arrivals *a = &replica.messages.arrivals
+    cdef bint is_marked = not was_master and a.missed_until <= a.sent_until
+    cdef uint64_t last = a.sent_until
     cdef const char *op
     while buf_size(&a.logged):
+        if is_marked and xx_u64(a.logged.data + a.logged.start) != last:
+            pushes_note_position(replica, a.newest, last, POSITION_TAIL)
+        last = xx_u64(a.logged.data + a.logged.start)
         op = a.logged.data + a.logged.start + sizeof(uint64_t)
         pushes_note_message(replica, op)
         relays += not db_op_flags(op) and replica.dbs.shared.cluster.owners != NULL
         buf_take(&a.logged, sizeof(uint64_t) + db_op_size(op))
+    if is_marked:
+        pushes_note_position(replica, a.newest, last, POSITION_TAIL)
     if relays:
         a.last_relay = Serial(a.newest.epoch, relays)
 

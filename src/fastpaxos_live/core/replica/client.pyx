@@ -278,7 +278,9 @@ cdef inline bint host_passed(const Client *c) noexcept nogil:
 # The current request.
 cdef inline bint client_is_exec(const Client *c) noexcept nogil:
     # Whether the client's read or write is a transaction.
-    return MULTIOPS[db_op_code(request_op(c))] and db_op_flags(request_op(c)) & MULTIOP_PLAIN
+    cdef const char *op = request_op(c)
+    return CONTAINERS[db_op_code(op)] and MULTIOPS[db_op_code(db_request(op))] and (
+        db_op_flags(db_request(op)) & MULTIOP_PLAIN)
 
 
 cdef bint client_is_reset(const Client *c) noexcept nogil:

@@ -47,7 +47,7 @@ cdef inline void held_add(Client *c, size_t before, const char *request, size_t 
 
 cdef void held_note_other(Client *c, size_t before, const char *late) noexcept nogil:
     cdef const char *read = <const char *>request_op(c) if late == NULL else late
-    cdef bint selects = late == NULL and c.transaction == TRANSACTION_EXECUTED and not c.queue.is_withheld
+    cdef bint is_bound, selects = late == NULL and c.transaction == TRANSACTION_EXECUTED and not c.queue.is_withheld
     if selects or db_op_has(read, PUBLISHES) or c.hearing != HEARING_ALL:
         c.can_withdraw = False
     elif before == buf_size(&c.output):
@@ -57,7 +57,8 @@ cdef void held_note_other(Client *c, size_t before, const char *late) noexcept n
     elif not client_is_exec(c):
         held_add(c, before, c.input.data + c.input.start, c.request.consume, False)
     else:   # the tests of watched keys were renewed by what this master knows, so they must not run at another one
-        held_add(c, before, read, 0 if db_op_counted(db_op_arg(read), 0) else request_size(c), True)
+        is_bound = db_op_code(read) == OP_SESSION or db_op_counted(db_op_arg(read), 0)
+        held_add(c, before, read, 0 if is_bound else request_size(c), True)
 
 
 cdef inline bint held_awaits(const ReplicaState *replica, const Client *c) noexcept nogil:

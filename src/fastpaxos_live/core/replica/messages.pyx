@@ -136,6 +136,17 @@ cdef void messages_send(ReplicaState *replica, bint is_split) noexcept nogil:
     debug_expect(m.epoch > 0, b"messages must have an epoch")
     m.serial += 1
     messages_send_frame(replica, is_split)
+    if not is_split:
+        messages_note_position(replica)
+
+
+cdef void messages_note_position(ReplicaState *replica) noexcept nogil:
+    # Tell the driver where the messages stand: those of this master, or those that have arrived.
+    cdef const Messages *m = &replica.messages
+    if m.epoch != m.arrivals.newest.epoch:
+        arrivals_note_position(replica)
+    elif not buf_size(&m.outbox) and m.arrivals.missed_until <= m.logged_at:
+        pushes_note_position(replica, Serial(m.epoch, m.serial), m.logged_at, 0)
 
 
 cdef void messages_remind(ReplicaState *replica, bint is_news) noexcept nogil:

@@ -10,6 +10,7 @@ cdef struct HeldMessages:  # their operations follow
 cdef struct Pushes:
     void *count_receivers   # the driver's Python function, which the Replica keeps alive; NULL: none
     bint has_subscribers    # at this replica
+    bint notes_positions    # the driver keeps a history of the messages
     Buf notices             # of Notice
     uint64_t relays         # at least the number of NOTICE_RELAY in this replica's last epoch as master
     Buf held                # of HeldMessages
@@ -202,6 +203,14 @@ cdef void pushes_note_message(ReplicaState *replica, const char *op) noexcept no
         db_item(op + OP_BYTES, &item)
         notice = Notice(NOTICE_MESSAGE, NOBODY_ID, db_op_flags(op), 0, item.key_size, item.value_size)
         pushes_add(&replica.pushes, &notice, item.key, item.value)
+
+
+cdef void pushes_note_position(ReplicaState *replica, Serial serial, uint64_t logged, uint32_t detail) noexcept nogil:
+    # Tell the driver that it has had all messages up to here, if that is so.
+    cdef PositionRecord record = PositionRecord(serial.epoch, serial.number, logged)
+    cdef Notice notice = Notice(NOTICE_POSITION, NOBODY_ID, detail, 0, 0, sizeof(record))
+    if replica.pushes.notes_positions and not replica.pushes.held_bytes and replica.dbs.level >= LEVEL_RECEIPTS:
+        pushes_add(&replica.pushes, &notice, NULL, <const char *>&record)
 
 
 cdef void pushes_take(ReplicaState *replica, uint64_t revision, const char *ops, size_t size) noexcept nogil:

@@ -214,6 +214,8 @@ cdef inline void request_note_needs(ReplicaState *replica, Client *c) noexcept n
         c.request.needs |= NEEDS_SCRIPT
     if blocking_may_block(request_op(c)):
         c.request.needs |= NEEDS_TRIES
+    if db_op_code(request_op(c)) == OP_SESSION and not db_repeatable(request_op(c)):
+        c.request.needs |= NEEDS_COPIES   # its reply is logged
 
 
 cdef inline bint client_is_invalid(const Client *c) noexcept nogil:
@@ -297,8 +299,11 @@ cdef inline bint request_dispatch(ReplicaState *replica, Client *c) noexcept nog
         return replica_refuse_stopping(replica, c)
     if log_is_paused(&replica.log) and not c.peer:
         return replica_wait_for_successor(replica, c)
-    if db_unlikely(c.queue.watch_stream != 0) and client_is_exec(c) and not transaction_add_recalled(replica, c):
-        return transaction_exec_remote(replica, c)
+    if db_unlikely(c.queue.watch_stream != 0 or not replica_serving(replica)) and client_is_exec(c):
+        if db_op_code(request_op(c)) == OP_SESSION:
+            return transaction_refuse_in_session(replica, c)
+        if c.queue.watch_stream and not transaction_add_recalled(replica, c):
+            return transaction_exec_remote(replica, c)
     if replica_serving(replica):
         if held_awaits(replica, c):
             return request_park(replica, c, WAITS_TURN)

@@ -163,7 +163,7 @@ cdef bint scripts_hold_back(ReplicaState *replica, Client *c) noexcept nogil:
 
 cdef inline bint client_watches(const Client *c) noexcept nogil:
     # The tests of watched keys need more than the copies have, so they run only on the real databases.
-    return client_is_exec(c) and db_op_counted(db_op_arg(request_op(c)), 0) > 0
+    return client_is_exec(c) and db_op_counted(db_op_arg(db_request(request_op(c))), 0) > 0
 
 
 cdef inline bint scripts_may_run(ReplicaState *replica) noexcept nogil:

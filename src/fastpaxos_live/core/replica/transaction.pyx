@@ -159,7 +159,13 @@ cdef void transaction_answered(Client *c, const char *reply, size_t size, bint r
 cdef void transaction_exec(Client *c) noexcept nogil:
     cdef uint8_t at = c.transaction
     cdef uint32_t next = c.database
+    cdef bint in_session = c.parser.args[0].size != strlen(b"EXEC")
     debug_expect(c.request.kind == RESP_EXEC, b"only EXEC executes a transaction")
+    if at == TRANSACTION_QUEUEING and in_session and not c.queue.has_notes and next == c.queue.home:
+        connection_done(c)
+        transaction_seal(c)
+        transaction_enclose(c)
+        return
     if at == TRANSACTION_QUEUEING and c.parser.argc == 1:
         if c.queue.has_notes:
             c.request.kind = RESP_CALL
@@ -172,12 +178,33 @@ cdef void transaction_exec(Client *c) noexcept nogil:
             c.request.needs = NEEDS_OUTCOME
         return
     transaction_leave(c)
-    if c.parser.argc > 1:   # Redis reports this even without MULTI
+    if c.parser.argc > 1 and not in_session:   # Redis reports this even without MULTI
         client_answer(c, RESP_UNWATCH, ERR_EXEC_ARITY)
     elif at == TRANSACTION_OUTSIDE:
         client_answer(c, RESP_REPLY, ERR_EXEC)
+    elif at == TRANSACTION_QUEUEING:   # its late notes, or its SELECT, need more than the reply
+        client_answer(c, RESP_UNWATCH, REPLY_ERR_SESSION_LATE)
     else:
         client_answer(c, RESP_UNWATCH, ERR_ABORTED)
+
+
+cdef void transaction_enclose(Client *c) noexcept nogil:
+    # Put the sealed transaction into the session that the request names.
+    cdef RespRequest q
+    cdef int64_t number = 0
+    q.parser, q.data, q.argc = &c.parser, c.input.data + c.input.start, c.parser.argc
+    if db_needs_session(request_op(c)) and resp_integer(&q, 2, &number):
+        db_enclose(&c.request.data, 0, resp_text(&q, 1), resp_size(&q, 1), number, c.resp)
+        c.request.kind = RESP_WRITE
+    c.request.command = <uint16_t>(1 + (resp_named(b"EXEC") - resp_commands))
+
+
+cdef bint transaction_refuse_in_session(ReplicaState *replica, Client *c) noexcept nogil:
+    # Refuse a session's transaction that another replica would have to execute, or whose tests it has.
+    cdef bint done = replica_refuse(replica, c, REPLY_ERR_SESSION_EXEC)
+    if done:
+        transaction_unwatch(replica, c)
+    return done
 
 
 cdef void transaction_seal(Client *c) noexcept nogil:

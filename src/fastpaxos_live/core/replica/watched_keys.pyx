@@ -63,12 +63,12 @@ cdef bint watch_is_written(ReplicaState *replica, const char *test) noexcept nog
 cdef void watch_renew(ReplicaState *replica, char *transaction, size_t end, bint at_once) noexcept nogil:
     # Rewrite the tests of a transaction that runs at once, or else has just entered a batch: after no other writes
     # than those in flight and those in the first `end` bytes of the open batch. The result is valid nowhere else.
-    cdef char *test = transaction + OP_BYTES + ITEM_BYTES
+    cdef char *test = <char *>db_request(transaction) + OP_BYTES + ITEM_BYTES
     cdef int64_t since
     cdef bint indexed = False
     cdef uint32_t _
     debug_expect(replica_serving(replica), b"only the master rewrites the tests of watched keys")
-    for _ in range(db_op_counted(db_op_arg(transaction), 0)):
+    for _ in range(db_op_counted(db_op_arg(db_request(transaction)), 0)):
         if db_stayed_missing(&replica.dbs, test):
             since = <int64_t>db_stamp(&replica.dbs.shared)
             if not at_once:

@@ -28,11 +28,21 @@ cdef void db_init(Databases *all, uint64_t seed) noexcept nogil:
         db_new_slots(all.of[i], SLOTS_OF_STORE_MIN)
 
 
+cdef void db_drop_long_reply(Databases *all) noexcept nogil:
+    cdef LongReply *oldest = <LongReply *>(all.long_replies.data + all.long_replies.start)
+    all.long_bytes -= buf_size(&oldest.value) - SESSION_BYTES
+    buf_free(&oldest.value)
+    buf_take(&all.long_replies, sizeof(LongReply))
+
+
 cdef void db_free(Databases *all) noexcept nogil:
     # Databases that are all zeros are allowed.
     cdef uint32_t i
     if all.of[0] == NULL:
         return
+    while buf_size(&all.long_replies):
+        db_drop_long_reply(all)
+    buf_free(&all.long_replies)
     db_end_snapshot(all)
     for i in range(STORES_MAX):
         snapshot_free(&all.stores[i], <size_t>-1)

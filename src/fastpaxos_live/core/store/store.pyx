@@ -149,6 +149,12 @@ cdef struct Estimate:  # the result of a PFCOUNT
     uint64_t check     # of this and the digest of the value
 
 # All databases. `of` names each store once. A database that `used` lacks has been empty so far, and costs nothing.
+cdef struct LongReply:              # one that its session can't keep (commands/sessions.pyx)
+    Buf value                       # its SessionRecord, and the reply
+    int64_t time_ms                 # when it was made, by the log
+    uint64_t id_size                # bytes
+    char id[SESSION_ID_BYTES_MAX]   # of the session
+
 cdef struct Databases:
     Shared shared                   # what the stores have in common
     Store stores[STORES_MAX]        # in any order
@@ -167,6 +173,8 @@ cdef struct Databases:
     uint64_t handled                # bytes of stored values that applied writes have read or made (db_note_work)
     uint64_t searched               # work of the last BITPOS, LPOS or SINTERCARD, in bytes
     uint64_t changed[CHANGED_KEYS]  # hashes of the last keys whose long values changed in place
+    Buf long_replies                # of LongReply, the oldest first
+    uint64_t long_bytes             # of their replies
     bint has_new_users              # a write has replaced their table since the replica read it
     int64_t (*publish)(void *, const char *) noexcept nogil  # sends a message; NULL: another replica does
     void *publisher                 # its first argument

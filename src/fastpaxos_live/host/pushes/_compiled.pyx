@@ -40,7 +40,7 @@ cdef class CompiledHub:
     cdef object hub, replica, outlets, audience, patterns, channels, keyspace, tracking
     # Their containers that are never replaced.
     cdef tuple receivers, totals
-    cdef dict listeners, modes, by_prefix, pattern_lengths, prefix_lengths
+    cdef dict keepers, listeners, modes, by_prefix, pattern_lengths, prefix_lengths
     cdef object notices, under_way, table
     # As they were when one of their methods last ran in this step.
     cdef bint is_delivering, is_swapping
@@ -60,7 +60,7 @@ cdef class CompiledHub:
         self.listeners, self.modes, self.by_prefix = hub.outlets.listeners, hub.tracking.modes, self.patterns.by_prefix
         self.under_way, self.table, self.counter = hub.channels.under_way, hub.tracking.table, self.count
         self.pattern_lengths, self.prefix_lengths = <dict>self.patterns.lengths, <dict>self.tracking.lengths
-        self.notices = hub.notices
+        self.notices, self.keepers = hub.notices, hub.history.keepers
 
     def __dealloc__(self):
         free(self.text.data)
@@ -118,6 +118,8 @@ cdef class CompiledHub:
     cdef bint take(self, int kind, uint32_t conn, int detail, int database, bytes key, bytes data) except -1:
         # `Hub.take`. Return False, and do nothing, for an unusual notice.
         if kind == NOTICE_MESSAGE:
+            if self.keepers:
+                self.hub.history.add(key, data, SHARD if detail & PUBLISH_SHARD else CHANNEL)
             deliver(self, key, data, SHARD if detail & PUBLISH_SHARD else CHANNEL)
         elif kind == NOTICE_CHANGE and not WITHOUT_KEY[<uint8_t>detail] and not self.is_swapping:
             if self.modes and detail != EVENT_NEW:

@@ -37,6 +37,14 @@ class TooMany(Exception):
     """A request to subscribe exceeds a limit; the argument is the error reply."""
 
 
+def pushes_of(listener: Listener, globs: dict[bytes, Glob], channel: bytes, message: bytes, kind: int) -> bytes:
+    """Return what one connection gets of a message. `globs` are its patterns."""
+    texts = [text for text in globs if matches(globs[text], len(text), channel)] if kind == CHANNEL else []
+    heads = [head(listener.resp, 3) + _MESSAGE[kind]] * (channel in listener.names[kind])
+    heads += (head(listener.resp, 4) + _MESSAGE[PATTERN] + bulk(text) for text in texts)
+    return b"".join(each + bulk(channel) + bulk(message) for each in heads)
+
+
 def message_push(resp: int, channel: bytes, value: bytes) -> bytes:
     """Return the push of a message that is any encoded value."""
     return head(resp, 3) + _MESSAGE[CHANNEL] + bulk(channel) + value

@@ -15,6 +15,7 @@ from ...spec.operations import PUBLISH_SHARD
 from .audience import CHANGES, CHANNEL, SHARD, STEP_NAMES, Audience
 from .channels import SENTINEL_CHANNELS, Channels
 from .driver import Driver
+from .history import History
 from .keyspace import Keyspace
 from .outlets import Listener, Outlets
 from .tracking import CHANNEL as INVALIDATIONS
@@ -33,6 +34,7 @@ _LOSSES = {
 }
 _OF_MESSAGES = spec.LOST_ON_THE_WAY, spec.LOST_BETWEEN_CELLS, spec.LOST_WITH_MASTER  # nothing else is lost
 _KEYSPACE = re.compile(rb"__key(space|event)?[@*]")
+_OF_EVENTS = re.compile(rb"__key|(_|__|__k|__ke)?[*?\[\\]")  # a pattern that may match their channels
 _TABLE_BYTE_WORK = 64  # for reading a table of users
 _END_WORK = 4096  # for ending a connection's pushes, and again for each of its subscriptions
 
@@ -67,6 +69,7 @@ class Hub:
         self.audience = Audience(driver, self.tell_core)
         self.channels = Channels(self.outlets, self.audience, self.tell_core)
         self.keyspace = Keyspace(self.channels)
+        self.history = History(driver, self.outlets, self.channels, self.tell_core)
         self.tracking = Tracking(self.outlets)
         self.on_users: Callable[[], None] = lambda: None  # their table has changed: rights, or logged settings
         self.on_cluster: Callable[[], None] = lambda: None  # for NOTICE_CLUSTER
@@ -128,6 +131,7 @@ class Hub:
     def _end(self, listener: Listener) -> None:
         self._ended += _END_WORK * (1 + sum(map(len, listener.names)))
         self.channels.clear(listener)
+        self.history.forget(listener)
         self.track(listener, None)
 
     def forget(self, conn: int) -> None:
@@ -205,7 +209,11 @@ class Hub:
 
     def take(self, kind: int, conn: int, detail: int, database: int, key: bytes, data: bytes) -> None:
         if kind == spec.NOTICE_MESSAGE:
+            if self.history.keepers:
+                self.history.add(key, data, SHARD if detail & PUBLISH_SHARD else CHANNEL)
             self.channels.deliver(key, data, SHARD if detail & PUBLISH_SHARD else CHANNEL)
+        elif kind == spec.NOTICE_POSITION:
+            self.history.mark(data, detail == spec.POSITION_TAIL)
         elif kind == spec.NOTICE_CHANGE:
             if self.tracking.modes and detail != EVENT_NEW:
                 self.tracking.on_change(conn, detail, key)
@@ -251,6 +259,13 @@ class Hub:
             self._driver.log.warning(f"closed all subscribers: {_LOSSES[why]}")
         for listener in listeners:
             self.outlets.cut(listener)
+        self.history.clear()
+
+    def may_get_events(self, listener: Listener) -> bool:
+        """Return whether keyspace events may be among a connection's messages. No history has those."""
+        channels, patterns, _ = listener.names
+        may_match = any(map(_KEYSPACE.match, channels)) or any(map(_OF_EVENTS.match, patterns))
+        return may_match and bool(self.keyspace.events)
 
     # --- a replica that may miss changes
     def _keep_watching(self) -> None:

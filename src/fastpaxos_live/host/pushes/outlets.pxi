@@ -43,6 +43,9 @@ cdef int flush(CompiledHub hub) except -1:
     least = min(limit.hard or other, limit.soft or other, other)
     for listener in gathering:
         gathered = listener.gathered
+        if gathered and listener.withheld is not None:
+            hub.outlets.tell_position(listener)
+            continue
         data = PyByteArray_AS_STRING(gathered)[:len(gathered)]
         PyByteArray_Resize(gathered, 0)
         if not data or listener.is_gone:

@@ -4,6 +4,7 @@ from contextlib import suppress
 from dataclasses import dataclass, field
 from typing import NamedTuple
 
+from ...codec.reply import bulk
 from ...spec.pushes import MARK_CACHING, MARK_LISTENS, SUBSCRIBER_HARD_BYTES, SUBSCRIBER_SOFT_BYTES, SUBSCRIBER_SOFT_S
 from .driver import Driver
 
@@ -37,6 +38,8 @@ class Listener:
     above_since: float | None = None  # when it exceeded the soft limit
     name_bytes: int = 0  # of its subscriptions
     overheard: frozenset[tuple[int, bytes]] = frozenset()  # kinds and names of those that get only announcements
+    withheld: bytearray | None = None  # if its pushes have positions (history.py): those that wait for the next one
+    resumes_at: bytes = b""  # a position. It gets no push until it has got the messages after that
 
     def is_subscriber(self) -> bool:
         return any(self.names)
@@ -63,6 +66,8 @@ class Outlets:
         self.closed = 0  # connections that exceeded their limit
         self.were_cut: list[Listener] = []  # they were cut off, and still have their subscriptions
         self.gathering: list[Listener] = []
+        self.position: bytes | None = b""  # of the last message; empty: it has none. None: it is still to come
+        self._withholding: list[Listener] = []
 
     def of(self, conn: int, resp: int = 2) -> Listener:
         """Return the listener of a connection; a new one speaks `resp`."""
@@ -105,6 +110,18 @@ class Outlets:
             if listener.gathered:
                 self._send_gathered(listener)
 
+    def reach(self, position: bytes) -> None:
+        """Take the position of all messages so far, and push what has waited for it."""
+        self.position = position
+        withholding, self._withholding = self._withholding, []
+        for listener in withholding:
+            self.tell_position(listener)
+
+    def tell_position(self, listener: Listener) -> None:
+        """Push the position to a connection that gets them, with all before it, as soon as there is one."""
+        if listener.withheld is not None:
+            self._send_gathered(listener)
+
     def waiting_bytes(self, conn: int) -> int:
         """Return the size of the replies and pushes that a connection has not taken. Raises KeyError."""
         return self._replica.push(conn, b"")
@@ -122,8 +139,17 @@ class Outlets:
         listener.gathered.clear()
 
     def _send(self, listener: Listener, data: bytes, limited: bool) -> None:
-        if listener.is_gone:
+        if listener.is_gone or listener.resumes_at:
             return
+        if (withheld := listener.withheld) is not None:
+            if self.position is None:
+                if not withheld:
+                    self._withholding.append(listener)
+                withheld += data
+                self.enforce_limit(listener, len(withheld))
+                return
+            data = b">2\r\n" + bulk(self.position) + bulk(bytes(withheld) + data)
+            withheld.clear()
         try:
             waiting = self._replica.push(listener.conn, data)
         except KeyError:

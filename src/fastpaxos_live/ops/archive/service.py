@@ -5,7 +5,6 @@ the cells in service say where the others are, and of two descriptions of one id
 """
 
 import secrets
-import socket
 import time
 from collections.abc import Callable, Iterable, Iterator
 from concurrent.futures import Future
@@ -14,17 +13,16 @@ from threading import Event, Thread
 
 import redis
 import structlog
-from prometheus_client import CollectorRegistry, start_http_server
 from prometheus_client.core import CounterMetricFamily, GaugeMetricFamily, Metric
 
 from ...host.cluster.calls import Look, Refusal, View
 from ...host.cluster.plans import claims
 from ...host.cluster.state import Cell
 from ...text import Address, parse_address
-from ...text.hosts import ANY
 from ..cluster.cells import Remote
 from ..cluster.layout import is_in_cluster
 from ..errors import CommandFailed
+from ..metrics import serve_metrics
 from ..migrate.write.target import Target
 from ..remote.query import answering, members_of
 from .archiver import Archiver, Options
@@ -173,7 +171,7 @@ class Service:
         """Archive until `stop` is set, or until an archive turns out to have another history."""
         with ExitStack() as stack:
             if metrics is not None:
-                stack.callback(self._serve(metrics))
+                stack.callback(serve_metrics(metrics, self))
             stack.callback(self._end)
             self._cells[self._named_id] = _Running(self._named, self._store, self._options)
             while not stop.is_set():
@@ -201,21 +199,6 @@ class Service:
         owners = [cell for cell in cells if not (cell.view and cell.view.map and not claims(cell.view))]
         names = {cell.archiver.name for cell in owners if not cell.archiver.is_complete}
         return sorted(names | {name for name, _ in self._awaited.values()})
-
-    def _serve(self, address: Address) -> Callable[[], None]:
-        registry = CollectorRegistry()
-        registry.register(self)
-        hosts = ["::"] * socket.has_dualstack_ipv6() + ["0.0.0.0"] if address.host == ANY else [address.host]
-        with ExitStack() as stack:
-            for host in hosts:
-                try:
-                    server, _ = start_http_server(address.port, host, registry)
-                except OSError as error:
-                    raise CommandFailed(f"can't serve the metrics at {address}: {error.strerror or error}") from None
-                stack.callback(server.shutdown)
-                if host == "::" and not server.socket.getsockopt(socket.IPPROTO_IPV6, socket.IPV6_V6ONLY):
-                    break  # it serves IPv4, too
-            return stack.pop_all().close
 
     def _end(self) -> None:
         for cell in self._cells.values():

@@ -201,7 +201,12 @@ class Replica(LogInterface, ReplicaTools, ReplicaCluster):
         return self.clients.local[conn].caching == CACHING_NEXT
 
     def set_audience(self, count: Callable[[bytes, int], tuple[int, int]] | None, is_here: bool) -> None:
-        self.pushes.count_receivers, self.pushes.has_subscribers = count, is_here
+        self.pushes.count_receivers, self.pushes.has_subscribers = count, is_here or self.pushes.notes_positions
+
+    def note_positions(self, is_on: bool) -> None:
+        self.pushes.notes_positions = is_on
+        self.pushes.has_subscribers |= is_on
+        self.replies.messages.note_position()
 
     def answer_scripts(self, answer: Callable[[list[bytes], int, int], bytes]) -> None:
         self.scripts.driver = answer

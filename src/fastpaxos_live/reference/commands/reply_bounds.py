@@ -19,6 +19,7 @@ from ..store.store import Store
 from .bounds import Grown, Growth, grown_place, handled_by, handled_bytes, longest, made_bytes, returns_values
 from .groups import functions
 from .rehash import Changes
+from .sessions import long_reply
 from .weights import members_handled
 
 REPLY_SHORT = 64  # bytes of a reply without values, or around the values of another one
@@ -34,10 +35,10 @@ def takes_long(operation: bytes) -> bool:
 
 def kept_bound(all: Databases, id: bytes, growths: Sequence[Growth]) -> int:
     """Return an upper bound for the reply that a session keeps; `growths` as for `longest`."""
-    size = len(all.of(SESSIONS_AT).get(id) or b"")
+    size = len(value := all.of(SESSIONS_AT).get(id) or b"")
     for growth in growths:
         size = max(size, growth.places.get(grown_place(id), Grown()).made)
-    return min(size, SESSION_REPLY_BYTES_MAX)
+    return max(min(size, SESSION_REPLY_BYTES_MAX), len(long_reply(all, id, value)))
 
 
 def reply_bound(all: Databases, operation: bytes, growths: Sequence[Growth] = ()) -> int:

@@ -7,32 +7,51 @@ request was executed is decided here, where log entries are applied: two copies 
 
 from ...codec.check import is_repeatable
 from ...codec.integer import parse_integer
-from ...codec.ops import DEADLINE_MAX, gives_value, op_code, op_decode
+from ...codec.ops import DEADLINE_MAX, gives_value, op_code, op_decode, op_encode, op_has
 from ...codec.reply import bulk, integer
-from ...spec.errors import ERR_EARLIER, ERR_NO_SESSION, ERR_NOT_KEPT, ERR_OTHER_RESP, ERR_SESSIONS, ERR_SYNTAX
+from ...spec.errors import (
+    ERR_EARLIER,
+    ERR_NO_SESSION,
+    ERR_NOT_KEPT,
+    ERR_OTHER_RESP,
+    ERR_SESSIONS,
+    ERR_SETTLED,
+    ERR_SYNTAX,
+)
 from ...spec.formats import SESSION_BYTES, SessionRecord, packing
-from ...spec.levels import LEVEL_IDLE_SESSIONS
+from ...spec.levels import LEVEL_IDLE_SESSIONS, LEVEL_SETTLING
 from ...spec.limits import (
     GROWN_BYTES,
+    LONG_REPLIES_BYTES_MAX,
+    LONG_REPLY_MS,
     SESSION_ID_BYTES_MAX,
     SESSION_MS,
     SESSION_REPLY_BYTES_MAX,
     SESSIONS_AT,
     SESSIONS_MAX,
 )
-from ...spec.operations import OP_BITFIELD, OP_SESSION, OP_SESSION_CLOSE, OP_SESSION_OPEN, SESSION_RESP3
+from ...spec.operations import (
+    BLOCKS,
+    OP_BITFIELD,
+    OP_REPLY,
+    OP_SESSION,
+    OP_SESSION_CLOSE,
+    OP_SESSION_OPEN,
+    PUBLISHES,
+    SESSION_RESP3,
+)
 from ...spec.types.blocking import FRUITLESS
 from ..store.databases import Databases
 from ..store.store import Store
 from .call import Call
 from .ownership import gone, is_elsewhere, slot_of
-from .request import CALL, REPLY, WRITE, Encoded, Refused, Request, on_keys, operation, option_of
+from .request import CALL, EXEC, READ, REPLY, WRITE, Encoded, Refused, Request, on_keys, operation, option_of
 
 _RECORD = packing(SessionRecord)
 
 
 def encode_session(request: Request) -> Encoded:
-    """Encode `OPEN`, `CLOSE session`, or `session number command...`."""
+    """Encode `OPEN`, `CLOSE session`, `SETTLE session number token`, or `session number command...`."""
     args, what = request.args, option_of(request.args[1])
     if len(args) == 2 and what == b"OPEN":
         return operation(OP_SESSION_OPEN, 0, 0, [])
@@ -40,21 +59,37 @@ def encode_session(request: Request) -> Encoded:
         return on_keys(OP_SESSION_CLOSE, 0, 0, args[2:])
     if len(args) < 4:
         raise Refused(ERR_SYNTAX)
-    number = parse_integer(args[2]) or 0
+    is_settling = len(args) == 5 and what == b"SETTLE"
+    id, number = args[1 + is_settling], parse_integer(args[2 + is_settling]) or 0
     if number <= 0:
         raise Refused(b"the number of a request must be an integer above 0")
-    if len(args[1]) > SESSION_ID_BYTES_MAX:  # no session has such an id
+    if len(id) > SESSION_ID_BYTES_MAX:  # no session has such an id
         raise Refused(ERR_NO_SESSION)
+    if is_settling:
+        if not 0 < len(args[4]) <= SESSION_ID_BYTES_MAX or not args[4].isalnum():
+            raise Refused(ERR_SYNTAX)
+        reply = op_encode(OP_REPLY, 0, 0, [(b"", ERR_SETTLED + args[4] + b"\r\n")])
+        return Encoded(WRITE, enclose(id, number, request.resp, reply))
     inner = Encoded(CALL) if args[3].upper() == args[0].upper() else request.nested(args[3:])
+    if inner.kind == EXEC and len(args) == 4:
+        return inner  # replica/transaction.py encloses the transaction
     if inner.kind > REPLY:
         raise Refused(b"this command is not allowed in FPL.SESSION")
-    if inner.kind != WRITE:
+    if not needs_session(inner):
         return inner
-    if not is_repeatable(inner.data):
-        raise Refused(
-            b"TTL, PTTL, HTTL, HPTTL, OBJECT, MEMORY, SCAN, KEYS, RANDOMKEY, reads of random members or idle times, "
-            b"and PUBLISH are not allowed in a write of FPL.SESSION")
-    return request.single(OP_SESSION, SESSION_RESP3 if request.resp == 3 else 0, number, inner.data)
+    if op_code(inner.data, 0) in BLOCKS and not is_repeatable(inner.data):  # a try can't run on the copies
+        raise Refused(b"reads of idle times are not allowed in a write of FPL.SESSION that may block")
+    return Encoded(WRITE, enclose(id, number, request.resp, inner.data))
+
+
+def needs_session(request: Encoded) -> bool:
+    """Return whether a second copy of this request would have an effect of its own."""
+    return request.kind == WRITE or request.kind == READ and op_has(request.data, PUBLISHES)
+
+
+def enclose(id: bytes, number: int, resp: int, inner: bytes) -> bytes:
+    """Return an operation as the request of a session."""
+    return op_encode(OP_SESSION, SESSION_RESP3 if resp == 3 else 0, number, [(id, inner)])
 
 
 def _sessions(call: Call) -> Store:
@@ -116,13 +151,35 @@ def answered(call: Call) -> bytes | None:
     number, resp = _RECORD.unpack_from(value)
     if call.arg != number:
         return ERR_EARLIER if call.arg < number else None
-    return value[SESSION_BYTES:] if resp == version_of(call) else ERR_OTHER_RESP
+    if resp != version_of(call):
+        return ERR_OTHER_RESP
+    return long_reply(call.all, call.items[0][0], value) or value[SESSION_BYTES:]
+
+
+def long_reply(all: Databases, id: bytes, value: bytes) -> bytes:
+    """Return the last reply of a session with this value, if it was too long for that, and is still known here."""
+    if value[SESSION_BYTES:] != ERR_NOT_KEPT:
+        return b""
+    wanted = id, _RECORD.unpack_from(value)[0]
+    return next((reply for _, request, reply in all.long_replies if request == wanted), b"")
+
+
+def _keep_long(call: Call, reply: bytes) -> None:
+    # Each replica has computed it. It is no part of the state, so one that has restarted may lack it.
+    kept, size = call.all.long_replies, len(reply) * (len(reply) <= LONG_REPLIES_BYTES_MAX)
+    while kept and kept[0][0] + LONG_REPLY_MS < call.time_ms:
+        kept.popleft()
+    while size and size + sum(len(one[2]) for one in kept) > LONG_REPLIES_BYTES_MAX:
+        kept.popleft()
+    if size:
+        kept.append((call.time_ms, (call.items[0][0], call.arg), reply))
 
 
 def keep(call: Call, reply: bytes) -> None:
     """Keep the reply to a new request, and extend the deadline of the session."""
-    kept = reply if len(reply) <= SESSION_REPLY_BYTES_MAX else ERR_NOT_KEPT
-    _put(call, call.items[0][0], call.arg, version_of(call), kept)
+    is_long = len(reply) > SESSION_REPLY_BYTES_MAX
+    _keep_long(call, reply if is_long and call.all.level >= LEVEL_SETTLING else b"")
+    _put(call, call.items[0][0], call.arg, version_of(call), ERR_NOT_KEPT if is_long else reply)
 
 
 def run_session(call: Call) -> bytes:

@@ -8,7 +8,7 @@ log entry checks nothing. Requests that the driver answers are checked there.
 from collections import deque
 from collections.abc import Iterable, Iterator
 
-from ...codec.ops import is_read, op_code, op_counts, op_decode, op_parts, op_size
+from ...codec.ops import is_read, op_code, op_counts, op_decode, op_parts, op_request, op_size
 from ...codec.users import Check, Demand, Grant, Users, command_of, demand_of, demands_in, keys_in
 from ...interfaces import FORWARDED, Denial
 from ...spec import rights as spec
@@ -25,12 +25,12 @@ from ...spec.errors import (
     ERR_USERS_UNKNOWN,
 )
 from ...spec.limits import INSTANCE_MAX, NUMBER_BYTES, PATTERN_WORK_MAX
-from ...spec.operations import FLAG_GET, OP_DEL, OP_LITERAL, OP_SCRIPT, OP_SESSION_OPEN, OP_SET, OP_USERS
+from ...spec.operations import FLAG_GET, OP_DEL, OP_LITERAL, OP_SCRIPT, OP_SET, OP_USERS
 from ...spec.pushes import MARK_WELCOME
 from ...spec.types.sort import ERR_SORT_BY_DENIED, ERR_SORT_GET_DENIED
 from ..commands.dispatch import operation_of
 from ..commands.parse import BROKEN, REQUEST, TOO_LARGE
-from ..commands.request import CALL, EXEC, READ, REPLY, UNWATCH, WATCH, WRITE
+from ..commands.request import CALL, EXEC, READ, REPLY, UNWATCH, WATCH, WRITE, option_of
 from ..commands.users import stored_users
 from ..log.paxos import PaxosLog
 from ..store.databases import Databases
@@ -217,16 +217,17 @@ def _bind_session(client: Client) -> bytes:
     # with that of the user, and it can name no others. Returns the error, or nothing.
     assert client.grant is not None
     args, user = client.parser.args, client.grant.user
-    if op_code(client.data, 0) == OP_SESSION_OPEN:
+    if len(args) == 2:  # OPEN
         client.data = client.data[:8] + user.to_bytes(8, "little") + client.data[16:]
         return b""
-    return b"" if args[2 if len(args) == 3 else 1].endswith(b"u%d" % user) else ERR_NO_SESSION
+    id = args[2 if len(args) == 3 or len(args) == 5 and option_of(args[1]) == b"SETTLE" else 1]
+    return b"" if id.endswith(b"u%d" % user) else ERR_NO_SESSION
 
 
 def _demands_of_parts(data: bytes) -> Iterator[Demand]:
     # Yields what a transaction needs, whose requests are operations by now. Its tests were checked as WATCH.
     numbers, parts = data[op_size(data, 0) :], list(op_parts(data))
-    parts = parts[op_counts(op_decode(data, 0).arg)[0] :]
+    parts = parts[op_counts(op_decode(data, op_request(data)).arg)[0] :]
     if len(parts) != 1 or op_code(parts[0], 0) != OP_USERS:
         yield Demand(COMMANDS["exec"])
     for index, part in enumerate(parts):

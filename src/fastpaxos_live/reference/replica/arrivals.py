@@ -46,6 +46,7 @@ class Arrivals:
         self._logged: deque[tuple[int, bytes]] = deque()  # messages of applied entries that no frame has brought yet
         self._logged_bytes = 0
         self._dropped_until = 0  # the last instance with such a message that did not fit
+        self.missed_until = 0  # the last one with such a message that nobody wanted
         self.last_relay = 0, 0  # see `interfaces.MessageState`
 
     def _is_wanted(self) -> bool:
@@ -79,6 +80,13 @@ class Arrivals:
         if serial > self.newest:
             self.newest = serial
             self.pushes.take(frame.head.extra, frame.messages)
+        if frame.head.sent:
+            self.note_position()
+
+    def note_position(self) -> None:
+        """Tell the driver where the messages stand, unless an entry's are incomplete, or could become so."""
+        if not self._is_split and self.missed_until <= self._sent_until:
+            self.pushes.note_position(*self.newest, self._sent_until)
 
     def _shows_gap(self, frame: Published) -> bool:
         epoch, serial = self.newest
@@ -90,7 +98,10 @@ class Arrivals:
     def keep(self, channel: bytes, message: bytes, flags: int) -> None:
         """Keep a message of the entry that is being applied, until a frame brings it."""
         instance = self.log.applied()
-        if instance <= self._sent_until or self.newest[0] > self.dbs.shared.epoch or not self._is_wanted():
+        if instance <= self._sent_until or self.newest[0] > self.dbs.shared.epoch:
+            return
+        if not self._is_wanted():
+            self.missed_until = instance
             return
         operation = op_encode(OP_PUBLISH, flags, 0, [(channel, message)])
         if self._logged_bytes + _INSTANCE_BYTES + len(operation) > spec.HELD_BYTES_MAX:
@@ -105,23 +116,31 @@ class Arrivals:
         if self.newest[0] < epoch:
             has_frames = was_master or last[0] > 0 and self.newest >= last
             if has_frames and not self._is_split and self._dropped_until <= self._sent_until:
-                self._take_logged(self.pushes.relays if was_master else self._relays)
+                self._take_logged(self.pushes.relays if was_master else self._relays, was_master)
             else:
                 self._miss_epoch()
             self.newest, self._sent_until, self._relays, self._is_split = (epoch, 0), 0, 0, False
         self._logged.clear()
-        self._logged_bytes = self._dropped_until = 0
+        self._logged_bytes = self._dropped_until = self.missed_until = 0
+        self.note_position()
 
     def take_early(self) -> None:
         while self._early and self._early[0].head.number <= self.dbs.shared.epoch:
             self._early_bytes -= self._early[0].size()
             self._take(self._early.popleft())
 
-    def _take_logged(self, relays: int) -> None:
-        for _, operation in self._logged:
+    def _take_logged(self, relays: int, was_master: bool) -> None:
+        # A subscriber of another replica may have had some of these in frames, which one of a former master can't.
+        is_marked, last = not was_master and self.missed_until <= self._sent_until, self._sent_until
+        for instance, operation in self._logged:
+            if is_marked and instance != last:
+                self.pushes.note_position(*self.newest, last, spec.POSITION_TAIL)
+            last = instance
             _, flags, _, [(channel, message)] = op_decode(operation, 0)
             self.pushes.note_message(channel, message, flags)
             relays += not flags and bool(self.dbs.shared.cluster.map)
+        if is_marked:
+            self.pushes.note_position(*self.newest, last, spec.POSITION_TAIL)
         if relays:
             self.last_relay = self.newest[0], relays
 

@@ -5,7 +5,7 @@ from collections.abc import Callable
 from dataclasses import dataclass, field
 from typing import NamedTuple
 
-from ...codec.ops import op_code
+from ...codec.ops import op_code, op_request
 from ...codec.users import Grant
 from ...interfaces import FORWARDED, Complaint
 from ...spec.formats import ITEM_BYTES, OP_BYTES
@@ -496,7 +496,8 @@ def is_listing(all: Databases, client: Client) -> bool:
 
 def is_exec(client: Client) -> bool:
     """Return whether the client's read or write is a transaction."""
-    return op_code(client.data, 0) in MULTIOPS and client.data[17] & MULTIOP_PLAIN > 0
+    at = op_request(client.data)
+    return op_code(client.data, at) in MULTIOPS and client.data[at + 17] & MULTIOP_PLAIN > 0
 
 
 def is_reset(client: Client) -> bool:

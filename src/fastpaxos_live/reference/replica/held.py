@@ -5,9 +5,9 @@ takes effect. If the mastership ends first, the replies are withdrawn, and the n
 The reply to a PUBLISH also waits for its receipts (receipts.py).
 """
 
-from ...codec.ops import op_counts, op_decode, op_has
+from ...codec.ops import op_code, op_counts, op_decode, op_has
 from ...spec.limits import FORWARD_BYTES_MAX, HELD_BYTES
-from ...spec.operations import PUBLISHES
+from ...spec.operations import OP_SESSION, PUBLISHES
 from ..log.paxos import PaxosLog
 from . import connection as machine
 from .client import DUE, KEPT_PLAIN, NEEDS_OUTCOME, PARKED, Client, HeldReply, Kept, is_exec
@@ -148,4 +148,4 @@ class Held:
 
 def _tests(transaction: bytes) -> int:
     # The tests of watched keys were renewed by what this master knows, so they must not run at another one.
-    return op_counts(op_decode(transaction, 0).arg)[0]
+    return op_code(transaction, 0) == OP_SESSION or op_counts(op_decode(transaction, 0).arg)[0]

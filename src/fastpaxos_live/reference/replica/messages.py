@@ -120,6 +120,15 @@ class Messages:
             self.serial += 1
             self._send_frame(is_split)
             self._outbox.clear()
+            if not is_split:
+                self.note_position()
+
+    def note_position(self) -> None:
+        """Tell the driver where the messages stand: those of this master, or those that have arrived."""
+        if self._epoch != self.arrivals.newest[0]:
+            self.arrivals.note_position()
+        elif not self._outbox and self.arrivals.missed_until <= self._logged_at:
+            self.pushes.note_position(self._epoch, self.serial, self._logged_at)
 
     def _remind(self, is_news: bool) -> None:
         # No later frame would show that the last ones were lost. A heartbeat can't: it overtakes them.

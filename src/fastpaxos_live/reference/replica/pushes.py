@@ -11,11 +11,15 @@ from ...codec.ops import op_decode, op_places, op_size
 from ...interfaces import Notice
 from ...spec import pushes as spec
 from ...spec.errors import ERR_CALL
+from ...spec.formats import PositionRecord, packing
+from ...spec.levels import LEVEL_RECEIPTS
 from ..commands.request import CALL, READ, REPLY, WRITE, may_call
 from ..log.paxos import PaxosLog
 from ..store.databases import Databases
 from . import connection as machine
 from .client import Client, Clients, Scheduler, is_malformed
+
+_POSITION = packing(PositionRecord)
 
 
 class Pushes:
@@ -25,6 +29,7 @@ class Pushes:
         self.log, self.dbs, self.clients, self.scheduler = log, dbs, clients, scheduler
         self.count_receivers: Callable[[bytes, int], tuple[int, int]] | None = None  # the driver's
         self.has_subscribers = False  # at this replica
+        self.notes_positions = False  # the driver keeps a history of the messages
         self.notices: deque[Notice] = deque()
         self.bytes = 0  # of the notices
         self.relays = 0  # at least the number of NOTICE_RELAY in this replica's last epoch as master
@@ -146,6 +151,12 @@ class Pushes:
         if self.has_subscribers:
             self.take_changes()
             self._add(Notice(spec.NOTICE_MESSAGE, spec.NOBODY_ID, flags, 0, channel, message))
+
+    def note_position(self, epoch: int, serial: int, logged: int, detail: int = 0) -> None:
+        """Tell the driver that it has had all messages up to here, if that is so."""
+        if self.notes_positions and not self._held and self.dbs.level >= LEVEL_RECEIPTS:
+            data = _POSITION.pack(epoch, serial, logged)
+            self._add(Notice(spec.NOTICE_POSITION, spec.NOBODY_ID, detail, 0, b"", data))
 
     def take(self, revision: int, messages: bytes) -> None:
         """Queue messages as soon as the users have that revision."""

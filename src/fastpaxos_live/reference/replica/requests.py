@@ -10,12 +10,13 @@ outstanding ones, which runs when that batch is applied.
 
 from collections import deque
 
-from ...codec.ops import op_has, op_level
+from ...codec.check import is_repeatable
+from ...codec.ops import op_code, op_has, op_level
 from ...codec.reply import OK
 from ...interfaces import HTTP, TAPPED, TLS, Call
 from ...spec.errors import ERR_EXEC_LEVEL, ERR_LEVEL
 from ...spec.limits import OUTPUT_BYTES_MAX, WORK_ARGUMENT, WORK_CALL, WORK_HEAVY, WORK_REFUSED, WORK_REQUEST, WORK_TRY
-from ...spec.operations import PUBLISHES, SCRIPTS
+from ...spec.operations import OP_SESSION, PUBLISHES, SCRIPTS
 from ..commands.dispatch import COMMANDS, encode
 from ..commands.parse import BROKEN, MORE, TOO_LARGE
 from ..commands.reply_bounds import read_work, takes_long
@@ -189,6 +190,8 @@ class Requests:
 
     def _needs_of(self, operation: bytes) -> int:
         needs = NEEDS_LEVEL * (op_level(operation) > self.log.level_served())
+        if op_code(operation, 0) == OP_SESSION and not is_repeatable(operation):
+            needs |= NEEDS_COPIES  # its reply is logged
         return needs | NEEDS_SCRIPT * op_has(operation, SCRIPTS) | NEEDS_TRIES * may_block(operation)
 
     def _end_input(self, client: Client, last_reply: bytes) -> None:
@@ -260,7 +263,10 @@ class Requests:
             return self._refuse_stopping(client)
         if self.log.is_paused() and not client.peer:
             return self.admission.wait_for_successor(client)
-        if client.queue.watch_stream and client.kind != WATCH and is_exec(client):
+        if op_code(client.data, 0) == OP_SESSION and is_exec(client):
+            if client.queue.watch_stream or not self.log.serving():
+                return self.transactions.refuse_in_session(client)
+        elif client.queue.watch_stream and client.kind != WATCH and is_exec(client):
             if not self.transactions.add_recalled(client):
                 return self.transactions.exec_remote(client)
         clustering = self.admission.clustering

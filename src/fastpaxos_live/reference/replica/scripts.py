@@ -8,7 +8,7 @@ docs/internals/scripts.md has the argument.
 from collections import deque
 from collections.abc import Callable
 
-from ...codec.ops import op_code, op_counts, op_decode, op_has, op_places, op_size
+from ...codec.ops import op_code, op_counts, op_decode, op_has, op_places, op_request, op_size
 from ...codec.refusals import limit_of
 from ...spec.errors import ADVICE_PIPELINE, ERR_HUGE, ERR_OVERSHOOT
 from ...spec.limits import BATCH_REPLIES_MAX, HOOKED_BYTES_MAX, READ_MARKED_BYTES_MAX, SHOWN_AHEAD_MS
@@ -426,4 +426,4 @@ class Scripts:
 
 def _watches(client: Client) -> bool:
     # The tests of watched keys need more than the copies have, so they run only on the real databases.
-    return is_exec(client) and op_counts(op_decode(client.data, 0).arg)[0] > 0
+    return is_exec(client) and op_counts(op_decode(client.data, op_request(client.data)).arg)[0] > 0

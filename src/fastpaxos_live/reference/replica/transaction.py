@@ -29,7 +29,7 @@ from ...codec.ops import (
 )
 from ...codec.reply import OK, null_array
 from ...interfaces import DEFERRED
-from ...spec.errors import ERR_LONG_TRANSACTION, ERR_TRANSACTION_KEYS
+from ...spec.errors import ERR_LONG_TRANSACTION, ERR_SESSION_EXEC, ERR_SESSION_LATE, ERR_TRANSACTION_KEYS
 from ...spec.formats import OP_BYTES
 from ...spec.levels import LEVEL_MANY_PARTS
 from ...spec.limits import DATABASES_MAX, NUMBER_BYTES, REQUEST_KEYS_MAX, UNCOUNTED
@@ -38,7 +38,8 @@ from ...spec.operations import MANY_PARTS_MAX, MULTIOP_PLAIN, OP_LITERAL, OP_MUL
 from ..commands.apply import multiop_size, reads_expired
 from ..commands.dispatch import COMMANDS
 from ..commands.multiop import watch
-from ..commands.request import CALL, DISCARD, EXEC, MULTI, READ, REPLY, SELECT, UNWATCH, WATCH, WRITE
+from ..commands.request import CALL, DISCARD, EXEC, MULTI, READ, REPLY, SELECT, UNWATCH, WATCH, WRITE, Encoded
+from ..commands.sessions import enclose, needs_session
 from ..commands.sizes import parts_bytes_max
 from ..log.paxos import PaxosLog
 from ..store.databases import Databases
@@ -200,16 +201,25 @@ class Transactions:
     def _exec(self, client: Client) -> None:
         at, next = client.transaction, client.database
         parts, commands = client.queue.parts, bytes(client.queue.commands)
-        if parts is not None and client.queue.has_notes and len(client.parser.args) == 1:
+        args, has_notes = client.parser.args, client.queue.has_notes
+        in_session = args[0].upper() != b"EXEC"
+        if parts is not None and has_notes and len(args) == 1:
             client.answer(b"", CALL)
             return
         self._leave(client)
-        if len(client.parser.args) > 1:  # Redis reports this even without MULTI
+        if len(args) > 1 and not in_session:  # Redis reports this even without MULTI
             client.answer(ERR_EXEC_ARITY, UNWATCH)
         elif at == machine.TRANSACTION_OUTSIDE:
             client.answer(ERR_EXEC)
         elif parts is None:
             client.answer(ERR_ABORTED, UNWATCH)
+        elif in_session and (has_notes or next != client.database):  # these need more than the reply
+            client.answer(ERR_SESSION_LATE, UNWATCH)
+        elif in_session:
+            self._seal(client, bytes(parts), b"")
+            if needs_session(Encoded(client.kind, client.data)):
+                client.kind, client.data = WRITE, enclose(args[1], int(args[2]), client.resp, client.data)
+            client.command, client.data = "exec", client.data + commands
         else:
             self._seal(client, bytes(parts), commands)
             if next != client.database or client.queue.late:
@@ -220,6 +230,12 @@ class Transactions:
         client.data = op_join(parts, client.queue.counts, MULTIOP_PLAIN) + commands
         client.kind = WRITE if op_code(client.data, 0) == OP_MULTIOP else READ
         client.queue.clear()
+
+    def refuse_in_session(self, client: Client) -> bool:
+        """Refuse a session's transaction that another replica would have to execute, or whose tests it has."""
+        if done := self.admission.refuse(client, ERR_SESSION_EXEC):
+            self.unwatch(client)
+        return done
 
     def unpack(self, client: Client) -> bool:
         """Take a transaction that another replica forwards; return False for any other request."""

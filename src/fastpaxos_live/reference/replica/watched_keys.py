@@ -9,7 +9,7 @@ docs/internals/protocol.md, "Transactions", has the argument.
 from itertools import islice
 
 from ...codec.frames import value_header
-from ...codec.ops import is_read, op_code, op_counts, op_database, op_decode, op_encode, op_parts, op_size
+from ...codec.ops import is_read, op_code, op_counts, op_database, op_decode, op_encode, op_parts, op_request, op_size
 from ...spec.formats import ITEM_BYTES, OP_BYTES, VALUE_BYTES
 from ..commands.multiop import stayed_missing
 from ..log.paxos import PaxosLog
@@ -23,7 +23,8 @@ _LAST_WRITE = (1 << 63) - 1  # no write is later
 
 def renew(dbs: Databases, log: PaxosLog, batches: Batches, transaction: bytes, at_once: bool) -> bytes:
     """Return a transaction with rewritten tests. It must run at once, or else enter a batch right now."""
-    tests = list(islice(op_parts(transaction), op_counts(op_decode(transaction, 0).arg)[0]))
+    at = op_request(transaction)
+    tests = list(islice(op_parts(transaction), op_counts(op_decode(transaction, at).arg)[0]))
     missing = [stayed_missing(dbs, test) for test in tests]
     under_way = [] if at_once or not any(missing) else _under_way(log, batches)
     if under_way is None:
@@ -34,7 +35,7 @@ def renew(dbs: Databases, log: PaxosLog, batches: Batches, transaction: bytes, a
             written = any(created_hash(items[0][0], 0) in batch.written for batch in under_way)
             since = dbs.shared.stamp if at_once or written else _LAST_WRITE
             tests[number] = op_encode(opcode, flags, since, items, op_database(test, 0))
-    head = transaction[: OP_BYTES + ITEM_BYTES] + b"".join(tests)
+    head = transaction[: at + OP_BYTES + ITEM_BYTES] + b"".join(tests)
     return head + transaction[len(head) :]
 
 

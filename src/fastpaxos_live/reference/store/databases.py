@@ -62,6 +62,7 @@ class Databases:
         self.handled = 0  # bytes of stored values that applied writes have read or made (`note_work`)
         self.searched = 0  # work of the last BITPOS, LPOS or SINTERCARD, in bytes
         self.changed: deque[int] = deque(maxlen=CHANGED_KEYS)  # hashes of keys whose long values changed in place
+        self.long_replies: deque[tuple[int, tuple[bytes, int], bytes]] = deque()  # log time, session and number, reply
         self.applies = False  # the present operation is a write, or a part of one
         self.has_new_users = False  # a write has replaced their table since the replica read it
         self.publish: Callable[[bytes, bytes, int], int] | None = None  # sends a message; None: another replica does

@@ -5,6 +5,7 @@ from ...host.cluster.agent import Agent
 from ...host.pushes.audience import STEP_NAMES
 from ...host.pushes.hub import Hub
 from ...interfaces import ReplicaDriver
+from ...spec.levels import LEVEL_SETTLING
 from ..arguments import SYNTAX, Args, c_text, option, parse_integer, parse_name
 from ..cell import Cell
 from ..clients import Client, Clients
@@ -70,6 +71,9 @@ class ConnectionCommands:
         client = request.client
         if len(args) == 2 and option(args[1]) == b"FPL":
             return self._hints(client)
+        if [*map(option, args[1:4])] == [b"FPL", b"EXEC"]:  # whether EXEC can be in a session, which any master settles
+            may = self._cell.level >= LEVEL_SETTLING and self._access.allowed(client.login, ["fpl.session"])
+            return int(bool(may and self._replica.status()["serving"] and not self._replica.cluster_map()))
         resp = _protocol(args[1]) if len(args) > 1 else client.resp
         name, credentials = _hello_options(args[2:], client.name)
         if credentials:

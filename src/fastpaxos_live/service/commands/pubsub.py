@@ -30,7 +30,7 @@ from ..users.gate import denial_of
 
 # The commands that a subscriber may send with RESP2.
 WHILE_SUBSCRIBED = frozenset(
-    "subscribe psubscribe ssubscribe unsubscribe punsubscribe sunsubscribe ping quit reset".split()
+    "subscribe psubscribe ssubscribe unsubscribe punsubscribe sunsubscribe ping quit reset fpl.proxy|resume".split()
 )
 LISTED_MAX = 64 << 10  # channels that PUBSUB CHANNELS looks at in a script, which can't take steps
 _NAME_WORK = 16  # of listing a channel, in comparisons of a pattern

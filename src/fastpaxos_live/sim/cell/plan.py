@@ -116,6 +116,7 @@ class Plan:
     feed_bytes: int = FEED_BYTES  # for the changes at each replica
     repairs: int = 0  # acts of `sim/cluster/slips.py`, on a cluster of its own after the run
     slips: int = 0  # acts of `sim/faults/slips.py`, on a cell of its own after the run
+    proxy: bool = False  # further clients connect through a proxy (`sim/load/proxied.py`); it needs `pushes_us`
     pushes_us: int = 0  # mean pause of the clients of `sim/load/pushes.py`; 0: none
     operators_us: int = 0  # the same for `sim/load/operators.py`
     collections_us: int = 0  # the same for `sim/load/collections.py`

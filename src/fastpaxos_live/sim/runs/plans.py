@@ -647,6 +647,12 @@ def pushes_plan(random: Draws) -> Plan:
 
 
 @by_name
+def proxy_plan(random: Draws) -> Plan:
+    """Draw a plan with pushes in which further clients use a proxy, and so must notice no fault."""
+    return replace(pushes_plan(random), proxy=True, sessions=0.0)
+
+
+@by_name
 def memory_plan(random: Draws) -> Plan:
     """Draw a plan in which bits change in the memory of replicas, while some take snapshots."""
     return replace(
@@ -1190,7 +1196,8 @@ PLANS.update((draw.__name__.removesuffix("_plan"), draw) for draw in (
     torn_tail_plan, snapshots_plan, compaction_plan, memory_plan, divergence_plan, memory_full_plan, sessions_plan,
     watches_plan, steady_plan, small_disk_plan, distant_plan, runbook_plan, upgrade_plan, bootstrap_plan,
     members_plan, changes_plan, sub_leases_plan, masked_plan, lost_snapshot_plan, outdated_plan, scripts_plan,
-    pushes_plan, feed_plan, collections_plan, queues_plan, slips_plan, late_nack_plan, stale_value_plan,
+    pushes_plan,
+    proxy_plan, feed_plan, collections_plan, queues_plan, slips_plan, late_nack_plan, stale_value_plan,
     long_steps_plan, troubled_long_steps_plan, script_reads_plan, eviction_plan, cluster_plan, moves_plan,
     stepping_plan, troubled_moves_plan, uncopied_clocks_plan, repairs_plan, settings_plan, blackout_plan,
     remedies_plan, service_plan, trials_plan, syncs_plan, tight_cache_plan, zeroes_plan, late_wait_plan,

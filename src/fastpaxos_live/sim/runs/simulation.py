@@ -59,6 +59,7 @@ from ..faults.upgrade import ask_to_finish, may_finish, upgrade_outdated
 from ..load.clients import Client
 from ..load.open_loop import new_client
 from ..load.operators import operator_clients
+from ..load.proxied import proxied_clients
 from ..load.pushes import pushed_clients
 from ..load.queues import typed_clients
 from ..load.selection import possible
@@ -175,6 +176,8 @@ class Simulation:
         self.pushed = pushed_clients(self, len(self.clients) + 1, self.messages)
         if self.plan.operators_us:
             self.pushed += operator_clients(self, len(self.clients) + len(self.pushed) + 1, self.messages)
+        if self.plan.proxy:
+            self.pushed += proxied_clients(self, len(self.clients) + len(self.pushed) + 1, self.messages)
         self.faults = Schedule(self, takes)
         self.note_fault: Callable[[str, str], None] = self.faults.note
 
@@ -479,6 +482,10 @@ class Simulation:
         return f"the upgrade is not finished at replica {master.id}"
 
     def _check_answers(self) -> None:
+        if self.plan.proxy:  # the model knows no request of the proxy's making; its clients know their replies
+            for client in self.pushed:
+                client.check()
+            return
         # The replay of the log decides; the search is a second opinion, if it finishes.
         log, history = self._applied_log(), list(possible(self.history))
         self._offsets = log.model.offsets

@@ -1,0 +1,86 @@
+"""`fastpaxos-live proxy`: looks like one Redis to an application, and hides the failovers of a cell from it."""
+
+import ssl
+from contextlib import ExitStack
+from pathlib import Path
+from typing import Annotated
+
+import typer
+import uvloop
+
+from ..client.login import Login
+from ..ops.errors import CommandFailed
+from ..ops.metrics import parse_metrics, serve_metrics
+from ..ops.proxy import Doors, ProxyServer, Refused
+from ..ops.remote.query import ADDRESS_HELP
+from ..proxy.proxy import Options
+from ..server.logging import configure_logging
+from ..text import Address, InputError, parse_size
+from ..text.hosts import is_loopback
+from .choices import seconds_option
+
+PORT = 6379
+MEMORY_MIN = 16 << 20
+
+
+def _context(certificate: Path | None, key: Path | None) -> ssl.SSLContext | None:
+    if certificate is None:
+        if key is not None:
+            raise InputError("--tls-key needs --tls-cert")
+        return None
+    context = ssl.create_default_context(ssl.Purpose.CLIENT_AUTH)
+    try:
+        context.load_cert_chain(certificate, key, password="")
+    except ssl.SSLError:
+        raise InputError(f"{certificate}: expected a certificate and its key without a password, in PEM") from None
+    except OSError as error:
+        raise InputError(f"{key if certificate.is_file() and key else certificate}: {error.strerror}") from None
+    return context
+
+
+def proxy(
+    address: Annotated[str, typer.Argument(metavar="HOST:PORT", help=ADDRESS_HELP)],
+    port: Annotated[
+        int | None, typer.Option(min=1, max=65535, help=f"The port for clients. Default: {PORT}, unless --socket.")
+    ] = None,
+    bind: Annotated[str, typer.Option(metavar="HOST", help="Listen on this address.")] = "localhost",
+    socket: Annotated[Path | None, typer.Option(metavar="FILE", help="Listen on this Unix socket.")] = None,
+    tls_cert: Annotated[Path | None, typer.Option(metavar="FILE", help="The certificate for clients.")] = None,
+    tls_key: Annotated[Path | None, typer.Option(metavar="FILE", help="The key of that certificate.")] = None,
+    insecure: Annotated[bool, typer.Option("--insecure", help="Listen beyond loopback without TLS.")] = False,
+    wait: Annotated[float, seconds_option("Requests wait this long for a master.", 1)] = Options().wait_s,
+    memory: Annotated[
+        str, typer.Option(metavar="SIZE", help="For requests and replies; above it, the largest client is closed.")
+    ] = "256MiB",
+    metrics: Annotated[
+        str | None, typer.Option(metavar="HOST:PORT", help="Serve metrics for Prometheus at this address.")
+    ] = None,
+) -> None:
+    """Look like one Redis to an application, and take its requests through the failovers of a cell without an error.
+
+    Run it beside the application. It has no data. Clients log in as themselves; the proxy's own login needs only
+    +fpl.proxy|master. SIGTERM lets it answer the requests that have come.
+    """
+    login, tls = Login.of_environment(), _context(tls_cert, tls_key)
+    addresses, options = login.addresses(address), Options(wait, parse_size(memory))
+    door = None if port is None and socket is not None else Address(bind.strip("[]"), port or PORT)
+    listens = parse_metrics(metrics)
+    if options.memory_bytes < MEMORY_MIN:
+        raise InputError(f"--memory {memory}: expected at least 16MiB")
+    if door is not None and tls is None and not insecure and not is_loopback(door.host):
+        raise InputError(f"--bind {bind} would carry passwords and data in the clear: add --tls-cert, or --insecure")
+    configure_logging()
+
+    async def run() -> None:
+        server = ProxyServer(addresses, login, options)
+        with ExitStack() as stack:
+            if listens is not None:
+                stack.callback(serve_metrics(listens, server))
+            await server.run(Doors(door, None if socket is None else str(socket), tls))
+
+    try:
+        uvloop.run(run())
+    except Refused as error:
+        raise CommandFailed(str(error)) from None
+    except OSError as error:
+        raise CommandFailed(error.strerror or str(error)) from None

@@ -1,0 +1,145 @@
+"""Finds the master, by asking each replica whether it is that.
+
+There is no timeout for a hang: nothing can be done before the cell has elected another master, and a long script looks
+the same. A wrong move costs time, never a write.
+"""
+
+from collections.abc import Callable, Sequence
+from functools import partial
+
+from ..host.pushes.history import MASTER_PUSH
+from ..host.runtime import Cancelled, Event, Runtime, Task, sleep
+from ..text import Address, parse_address
+from ._relay import End, elements
+from .kinds import Words, encode, is_transient, text_of
+
+ASK_S = 0.25  # between two questions to a replica
+HURRY_S = 0.01  # likewise while there is no master, at first
+SILENT_S = 1.0  # after which a replica gets a new connection: the old one may lead nowhere
+
+Dial = Callable[[Address, Callable[[], None] | None], End]
+"""Begins to connect. The function is called for each event, unless a link takes the connection."""
+
+
+class Master:
+    """The master of one cell, as far as is known."""
+
+    def __init__(
+        self,
+        runtime: Runtime,
+        dial: Dial,
+        addresses: Sequence[Address],
+        login: Callable[[], list[Words]],
+        on_move: Callable[[], None],
+    ) -> None:
+        """`login` returns the requests that begin a connection."""
+        self._runtime, self._dial, self._login, self._on_move = runtime, dial, login, on_move
+        self.address: Address | None = None  # of the last one
+        self.is_there = Event()  # it is connected, and has not said that it is no master any more
+        self.confirmed_at = runtime.now()
+        self.is_standalone = True
+        self.moves = 0
+        self.problems: dict[Address, str] = {}  # why a replica does not answer
+        self.refusals: dict[Address, str] = {}  # the errors among these
+        self._epoch = 0  # of `address`
+        self._given = {*addresses}
+        self._cell = b""  # its id and generation, by the last answer of a given address
+        self._epochs: dict[Address, int] = {}  # of those that have called themselves the master, while connected
+        self._names: dict[Address, bytes] = {}
+        self._tasks: dict[Address, Task] = {}
+        self._follow(addresses)
+
+    def close(self) -> None:
+        """Stop asking."""
+        self._given.clear()
+        self._follow([])
+
+    def _follow(self, addresses: Sequence[Address]) -> None:
+        for address in self._tasks.keys() - self._given - {*addresses}:
+            self._tasks.pop(address).cancel()
+        for address in addresses:
+            if address not in self._tasks:
+                self._tasks[address] = Task(self._runtime, partial(self._watch, address))
+
+    async def _watch(self, address: Address) -> None:
+        while True:
+            end = self._dial(address, (changed := Event()).set)
+            try:
+                await self._ask(address, end, changed)
+            except Cancelled:
+                self._names.pop(address, None)
+                raise
+            finally:
+                end.abort()
+                self._note(address, 0)
+            await sleep(ASK_S)
+
+    async def _ask(self, address: Address, end: End, changed: Event) -> None:
+        requests = self._login()
+        while True:
+            end.write(b"".join(encode(*words) for words in [*requests, [b"FPL.PROXY", b"MASTER"]]))
+            replies, has_news, until = list[bytes](), False, self._runtime.now() + SILENT_S
+            while len(replies) <= len(requests):
+                if (value := end.take()) == MASTER_PUSH:
+                    has_news = True
+                elif value is not None:
+                    replies.append(value)
+                elif end.has_ended or self._runtime.now() >= until:
+                    self.problems[address] = end.reason or "it does not answer"
+                    return
+                else:
+                    changed.clear()
+                    await changed.wait(until - self._runtime.now())
+            if not self._take(address, replies):
+                return
+            requests, is_urgent = [], not self.is_there.is_set and self._runtime.now() < self.confirmed_at + 2
+            changed.clear()
+            if not has_news and end.take() is None:
+                await changed.wait(HURRY_S if is_urgent else ASK_S)
+
+    def _take(self, address: Address, replies: list[bytes]) -> bool:
+        # Returns False if this connection is of no use.
+        try:
+            if error := next((reply for reply in replies if reply[:1] == b"-"), b""):
+                raise ValueError(text_of(error).decode(errors="replace"))
+            *facts, listed = elements(replies[-1])
+            cell, name, epoch, is_standalone = map(text_of, facts)
+            words = [*map(text_of, elements(listed))]
+            members = {name: parse_address(text.decode()) for name, text in zip(words[::2], words[1::2], strict=True)}
+        except ValueError as problem:
+            self.problems[address] = str(problem)
+            if not is_transient(error):
+                self.refusals[address] = str(problem)
+            return False
+        if address in self._given:
+            self._cell = cell
+        elif cell != self._cell:
+            self.problems[address] = "another cell has this address"
+            return False
+        self.problems.pop(address, None)
+        self.refusals.pop(address, None)
+        self._names[address] = name
+        self._note(address, int(epoch))
+        if address == self.address and int(epoch):
+            self.confirmed_at, self.is_standalone = self._runtime.now(), bool(int(is_standalone))
+            known = {self._names.get(given) for given in self._given}
+            self._follow([member for name, member in members.items() if name not in known])
+        return True
+
+    def _note(self, address: Address, epoch: int) -> None:
+        self._epochs[address] = epoch
+        # A master that hangs keeps its claim, but its successor has a higher epoch. One may have two addresses.
+        best = max(self._epochs, key=lambda each: (self._epochs[each], each == self.address))
+        if not self._epochs[best]:
+            self.is_there.clear()
+            return
+        if (best, self._epochs[best]) != (self.address, self._epoch):  # its machine may have restarted in silence
+            self.moves += self.address is not None
+            self.address, self._epoch, self.confirmed_at = best, self._epochs[best], self._runtime.now()
+            self._runtime.log.info("the master is", address=str(best), epoch=self._epochs[best])
+            self._on_move()
+        self.is_there.set()
+
+    def silent_s(self) -> float:
+        """Return for how long no master has answered."""
+        return self._runtime.now() - self.confirmed_at

@@ -1,0 +1,98 @@
+"""One proxy: its clients, their memory and sessions, and the moves of the master."""
+
+from collections.abc import Callable, Sequence
+from typing import NamedTuple
+
+from ..host.runtime import Runtime
+from ..spec.limits import LARGE_VALUE_BYTES_MAX
+from ..text import Address
+from ._relay import End, Relay
+from .conversation import Conversation
+from .kinds import Words
+from .master import Master
+from .moving import Shared
+
+TICK_S = 0.25
+IDLE_TICKS = 1200  # after which a session is not used any more: five minutes. The cell lets it expire
+UNSURE_S = 2.0  # without a word from the master, after which the caches of clients are emptied
+COPIES = 3  # of a request in the buffers
+
+
+class Options(NamedTuple):
+    """The limits of a proxy."""
+
+    wait_s: float = 30.0  # for a master
+    memory_bytes: int = 256 << 20  # of all buffers
+
+
+class Proxy:
+    """Its driver carries the bytes of each `End` that `relay.touched` names."""
+
+    def __init__(
+        self,
+        runtime: Runtime,
+        addresses: Sequence[Address],
+        options: Options,
+        *,
+        connect: Callable[[Address, End], None],
+        on_touch: Callable[[], object],
+        login: Callable[[], list[Words]] = list,
+    ) -> None:
+        """`connect` later calls `connected` or `abort` of the end. `login` returns the requests of the proxy's own."""
+        self._runtime, self._connect = runtime, connect
+        value_bytes_max = min(LARGE_VALUE_BYTES_MAX, options.memory_bytes // (COPIES + 1))
+        self.relay = Relay(options.memory_bytes, value_bytes_max, on_touch, self._evict)
+        self.clients: dict[Conversation, None] = {}
+        self.master = Master(runtime, self._dial, addresses, login, self._move)
+        self.shared = Shared(runtime, self.relay, self._dial, self.master, options.wait_s, b"%x" % runtime.random_id())
+        self._is_evicting = False
+        self._timer = runtime.call_later(TICK_S, self._tick)
+
+    def accept(self) -> End:
+        """Return the end of a new client."""
+        self.clients[client := Conversation(self.shared, lambda client: self.clients.pop(client, None))] = None
+        return client.client
+
+    def stop(self) -> None:
+        """Take no more requests. Each client is closed when those that have come are answered, unless they wait."""
+        for client in [*self.clients]:
+            client.client.ended()
+
+    def close(self) -> None:
+        """Close all connections."""
+        self._timer.cancel()
+        self.master.close()
+        for client in [*self.clients]:
+            client.end(at_once=True)
+
+    def _dial(self, address: Address, on_change: Callable[[], None] | None) -> End:
+        self._connect(address, end := End(self.relay, on_change))
+        return end
+
+    def _move(self) -> None:
+        # Subscribers come first: the history that they resume from is bounded.
+        for client in sorted(self.clients, key=lambda client: not client.is_eager):
+            if client.server is not None:
+                client.server.abort()
+
+    def _tick(self) -> None:
+        self._timer = self._runtime.call_later(TICK_S, self._tick)
+        self.relay.ticks += 1
+        for pool in self.shared.pools.values():
+            while pool and pool[0].used_at + IDLE_TICKS < self.relay.ticks:
+                del pool[0]
+        silent_s = self.master.silent_s()
+        for client in [*self.clients] if silent_s > min(UNSURE_S, self.shared.wait_s) else ():
+            if client.server is not None and silent_s > self.shared.wait_s:
+                client.server.abort()
+            elif not client.is_congested():
+                client.invalidate()
+
+    def _evict(self) -> None:
+        if self._is_evicting:
+            return
+        self._is_evicting = True
+        while self.relay.bytes > self.relay.bytes_max and self.clients:
+            largest = max(self.clients, key=lambda client: client.buffered)
+            largest.end("all clients together exceed --memory, and it buffers most", at_once=True)
+        self._is_evicting = False

@@ -1,0 +1,20 @@
+"""The sockets of a proxy, in one epoll set."""
+
+import socket
+
+from ...proxy._relay import End, Relay
+
+class ProxyEdge:
+    """Carries bytes between sockets and the ends of a relay."""
+
+    epoll: int  # when it is readable, call `turn`
+
+    def __init__(self, relay: Relay) -> None: ...
+    def add(self, sock: socket.socket, port: End) -> None:
+        """Take a connected socket that does not block, after its handshake if it has TLS."""
+
+    def turn(self) -> None:
+        """Serve the sockets for a few milliseconds, or until Python code has run."""
+
+    def flush(self) -> None:
+        """Send the output of the touched ends, and close the sockets of those that are closed."""

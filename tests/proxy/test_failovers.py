@@ -1,0 +1,151 @@
+"""Real clients of a proxy, while its master dies, hangs or hands over."""
+
+import os
+import signal
+import threading
+import urllib.request
+from concurrent.futures import ThreadPoolExecutor
+from itertools import count
+
+import pytest
+import redis
+from redis.backoff import NoBackoff
+from redis.retry import Retry
+from tests.kit.programs import assert_one_line, run
+from tests.kit.proxies import Connection, proxy_to
+
+from fastpaxos_live.testing import HOST, WAIT_S, Cell, free_ports, request, wait_until
+
+
+def plain(port, **options):
+    return redis.Redis(HOST, port, socket_timeout=WAIT_S, retry=Retry(NoBackoff(), 0), **options)
+
+
+def strike(cell, fault):
+    old = cell.master()
+    if fault == "hand-over":
+        cell.client(old).execute_command("FAILOVER")
+    else:
+        (cell.kill if fault == "kill" else cell.pause)(old)
+    others = [number for number in cell.members() if number != old]
+    wait_until(lambda: any(cell.info(number)["replica_role"] == "master" for number in others), "the next master")
+    if fault != "hand-over":
+        (cell.start if fault == "kill" else cell.resume)(old)
+    cell.wait_counting()
+
+
+@pytest.mark.parametrize(
+    "settings",
+    [
+        {},
+        pytest.param({"reads": "lease"}, marks=pytest.mark.long),
+        pytest.param({"core": "python"}, marks=pytest.mark.long),
+        pytest.param({"password": "secret", "tls": True}, marks=pytest.mark.long),
+    ],
+    ids=str,
+)
+def test_no_client_notices(tmp_path, settings):
+    stop, env, options, login = threading.Event(), {}, [], {}
+
+    def write(client):
+        for number in count(1):
+            with client.pipeline() as pipeline:
+                assert pipeline.incr("a").publish("news", number).execute()[0] == number
+            assert client.incr("b") == number and client.rpush("jobs", number)
+            if stop.is_set():
+                return client.rpush("jobs", 0) and client.publish("news", 0) and number
+
+    def work(client):
+        return [*iter(lambda: int(client.blpop("jobs")[1]), 0)]
+
+    def hear(subscriber):
+        return [*iter(lambda: int(subscriber.get_message(timeout=WAIT_S)["data"]), 0)]
+
+    with Cell(tmp_path, **settings) as cell:
+        if settings.get("tls"):
+            tls = cell.tls_dir
+            env, login = {"FASTPAXOS_PASSWORD": "secret"}, {"username": "app", "password": "own"}
+            options = ["--tls-dir", tls, "--tls-cert", tls / "replica-r1.crt", "--tls-key", tls / "replica-r1.key"]
+            login |= {"ssl": True, "ssl_ca_certs": str(tls / "ca.crt")}
+            rights = "on >own ~a ~b ~jobs &news +@read +@write +@pubsub +@transaction +@connection"
+            cell.client(cell.master()).execute_command("ACL", "SETUSER", "app", *rights.split())
+        with proxy_to(cell.addresses(), *options, env=env) as proxy, ThreadPoolExecutor() as threads:
+            subscribers = [plain(proxy.port, protocol=resp, **login).pubsub() for resp in (2, 3)]
+            for subscriber in subscribers:
+                subscriber.subscribe("news")
+                assert subscriber.get_message(timeout=WAIT_S)["type"] == "subscribe"
+            written = threads.submit(write, plain(proxy.port, **login))
+            results = [
+                threads.submit(work, plain(proxy.port, **login)),
+                *(threads.submit(hear, s) for s in subscribers),
+            ]
+            try:
+                for fault in "kill", "hand-over", "hang":
+                    strike(cell, fault)
+            finally:
+                stop.set()
+            numbers = [*range(1, written.result() + 1)]
+            assert [result.result() for result in results] == [numbers] * 3
+
+
+@pytest.mark.long
+def test_waits_caches_and_the_messages_of_others_outlast_a_kill(tmp_path):
+    metrics = free_ports(1)[0]
+    with Cell(tmp_path) as cell, proxy_to(cell.addresses(), "--metrics", f"{HOST}:{metrics}") as proxy:
+        with Connection(proxy.port) as reader, Connection(proxy.port) as cache, Connection(proxy.port) as subscriber:
+            cache.ask(b"HELLO", b"3")
+            assert cache.ask(b"CLIENT", b"TRACKING", b"ON") == b"+OK\r\n" and cache.ask(b"GET", b"key") == b"_\r\n"
+            subscriber.ask(b"PSUBSCRIBE", b"n*")
+            reader.send(request(b"XREAD", b"BLOCK", b"0", b"STREAMS", b"s", b"$"))
+            wait_until(lambda: cell.info(cell.master())["blocked_clients"], "the wait")
+            os.kill(proxy.pid, signal.SIGSTOP)
+            cell.kill(cell.master())
+            direct = cell.client(cell.master())
+            direct.xadd("s", {"f": "meanwhile"})
+            direct.publish("news", "meanwhile")
+            os.kill(proxy.pid, signal.SIGCONT)
+            assert b"meanwhile" in reader.reply() and b"meanwhile" in subscriber.reply()
+            assert cache.reply() == b">2\r\n$10\r\ninvalidate\r\n_\r\n"
+        assert b"fastpaxos_proxy_moves_total 1.0" in urllib.request.urlopen(f"http://{HOST}:{metrics}/metrics").read()
+
+
+@pytest.mark.long
+def test_without_a_master_nothing_of_a_transaction_or_behind_a_select_runs(tmp_path):
+    with Cell(tmp_path, 1) as cell, proxy_to(cell.addresses(), "--wait", "1") as proxy:
+        with Connection(proxy.port) as queued, Connection(proxy.port) as selecting:
+            assert queued.ask(b"PING") == b"+PONG\r\n"
+            cell.kill(1)
+            assert queued.ask(b"MULTI") == b"+OK\r\n"
+            selecting.send(request(b"SELECT", b"1") + request(b"INCR", b"n"))
+            assert selecting.reply().startswith(b"-CLUSTERDOWN") and selecting.is_closed()
+            cell.start(1)
+            wait_until(lambda: plain(proxy.port).ping(), "the master")
+            assert queued.ask(b"INCR", b"n") == b"+QUEUED\r\n" and queued.ask(b"EXEC").startswith(b"-CLUSTERDOWN")
+            assert queued.ask(b"INCR", b"n") == b":1\r\n"
+
+
+def test_a_user_without_sessions_writes_all_the_same(alone, proxy, tmp_path):
+    alone.client(1).execute_command("ACL", "SETUSER", "bare", "on", ">x", "~*", "+@all", "-fpl.session")
+    client = plain(proxy.port, username="bare", password="x")
+    assert client.pipeline().incr("bare").incr("bare").execute() == [1, 2] and client.incr("bare") == 3
+
+
+def test_a_stop_answers_what_has_come_and_removes_the_socket(alone, tmp_path):
+    with proxy_to(alone.addresses(), "--socket", tmp_path / "s") as proxy, Connection(proxy.port) as waiting:
+        assert redis.Redis(unix_socket_path=str(tmp_path / "s")).set("stop", 1)
+        waiting.send(request(b"BLPOP", b"never", b"0"))
+        wait_until(lambda: alone.info(1)["blocked_clients"], "the wait")
+        proxy.terminate()
+        assert waiting.is_closed() and proxy.wait(WAIT_S) == 0
+    assert not (tmp_path / "s").exists()
+
+
+@pytest.mark.long
+def test_refusals_at_the_start(alone, proxy, tmp_path):
+    port = free_ports(1)[0]
+    assert_one_line(run("proxy", alone.addresses(), "--port", proxy.port), 1, "in use")
+    assert_one_line(run("proxy", alone.addresses(), "--bind", "0.0.0.0"), 2, "--tls-cert")
+    assert_one_line(run("proxy", alone.addresses(), "--tls-cert", tmp_path / "none"), 2, "No such file")
+    with Cell(tmp_path / "locked", 1, password="secret") as cell:
+        done = run("proxy", cell.addresses(), "--port", port)
+        assert done.returncode == 1 and "refuses the proxy: NOAUTH" in done.stderr.splitlines()[-1]

@@ -1,0 +1,201 @@
+"""A client of the proxy gets the replies of a direct connection, wherever the connection to the master breaks."""
+
+import shlex
+import socket
+from itertools import count
+from random import Random
+
+import pytest
+from tests.kit.proxies import Connection, Wire, proxy_to
+
+from fastpaxos_live.proxy.kinds import OF_RELAY, WRITE
+from fastpaxos_live.testing import HOST, WAIT_S, request, wait_until
+
+STEPS = {
+    "reads": "MGET a b; PING; EXISTS a",
+    "a write": "INCR n",
+    "a group": "RPUSH l x; LRANGE l 0 -1; DEL l; INCR n; GET n",
+    "a refused group": "INCR n; SET a; INCR l m; INCR n",
+    "whole transactions": "MULTI; INCR n; TTL n; EXEC; INCR n; MULTI; GET n; EXEC",
+    "a transaction with a pop": "MULTI; INCR n; BLPOP none 0; EXEC",
+    "an aborted transaction": "MULTI; INCR n; NOTHING; EXEC; MULTI; INCR n; DISCARD",
+    "a script": "EVAL \"redis.call('PUBLISH', 'c', 'm') return redis.call('INCR', 'n')\" 0",
+    "a script's own error": "EVAL \"redis.call('INCR', 'n') return redis.error_reply('TRYAGAIN mine')\" 0",
+    "a pop": "RPUSH l x y; BLPOP l 0; LLEN l",
+    "state": "SELECT 2; CLIENT SETNAME me; INCR n; CLIENT GETNAME; SELECT 0",
+    "streams": "XADD s 1-1 f v; XGROUP CREATE s g 0; XREADGROUP GROUP g c BLOCK 0 STREAMS s >; XREAD STREAMS s 0",
+}
+OTHERS = [
+    "WATCH n; INCR n; MULTI; INCR n; EXEC; WATCH n; GET n; MULTI; INCR n; EXEC; UNWATCH",
+    "MULTI; SELECT 3; INCR n; EXEC; GET n; SELECT 0; EXEC; DISCARD; MULTI; MULTI; WATCH a; EXEC; MULTI; EXEC",
+    "MULTI; DISCARD x; EXEC; MULTI; INCR n; EXEC x; GET n; MULTI; INCR n; RESET; GET n",
+    "SUBSCRIBE c; UNSUBSCRIBE c; SUBSCRIBE; PUNSUBSCRIBE; PSUBSCRIBE c*; PING; PUNSUBSCRIBE c*; GET n",
+    "BLPOP none 0.01; BLPOP none -1; XREAD BLOCK 5 STREAMS s $; WAIT 0 0; NOTHING a b; SCRIPT EXISTS abc",
+    "FPL.MULTIOP THEN 2 INCR n; INCR n; FPL.MULTIOP THEN 2 INCR n; PUBLISH c m; SET a b; SCAN 0 MATCH a; SET c d",
+]
+
+
+def words_of(text):
+    return [[word.encode() for word in shlex.split(line)] for line in text.split("; ")]
+
+
+def replies(port, resp, requests, is_pipelined=True, before=lambda: None):
+    with Connection(port) as connection:
+        connection.ask(b"HELLO", b"%d" % resp)
+        connection.ask(b"FLUSHALL")
+        before()
+        if is_pipelined:
+            connection.send(b"".join(request(*words) for words in requests))
+        found = [connection.reply() if is_pipelined else connection.ask(*words) for words in requests]
+        return [*found, connection.ask(b"MGET", b"n", b"a")]
+
+
+@pytest.mark.parametrize("resp", [2, 3])
+@pytest.mark.parametrize("is_pipelined", [False, True])
+def test_replies_are_those_of_a_direct_connection(alone, proxy, resp, is_pipelined):
+    for text in [*STEPS.values(), *OTHERS]:
+        requests = words_of(text)
+        assert replies(proxy.port, resp, requests, is_pipelined) == replies(alone.ports[1], resp, requests), text
+
+
+@pytest.mark.parametrize("is_pipelined", [False, True])
+def test_each_command_of_the_relay_with_any_arguments(alone, proxy, fresh_seed, is_pipelined):
+    random = Random(fresh_seed)
+    drawn = b"spop srandmember hrandfield zrandmember randomkey scan keys xadd fpl.version fpl.epoch".split()
+    names = [name for name, kind in OF_RELAY.items() if kind <= WRITE and name not in drawn]
+    names = [name for name in names if not any(word in name for word in (b"ttl", b"exp", b"setex", b"scan"))]
+    requests = [
+        [name, *random.choices([b"a", b"b", b"1", b"2", b"0", b"-1"], k=random.randrange(5))] for name in names * 6
+    ]
+    random.shuffle(requests)
+    direct, proxied = (replies(port, 3, requests, is_pipelined) for port in (alone.ports[1], proxy.port))
+    assert [*zip(requests, proxied, strict=False)] == [*zip(requests, direct, strict=False)]
+
+
+@pytest.fixture(scope="module")
+def wired(alone):
+    wire = Wire(alone.ports[1])
+    with proxy_to(wire.address) as process:
+        yield wire, process.port
+    wire.close()
+
+
+def cut_runs(wired, resp, requests, direction, stride):
+    """Yield the replies with a cut at each byte."""
+    wire, port = wired
+    for at in count(0, stride):
+        cuts = wire.cuts
+        found = replies(port, resp, requests, before=lambda at=at: wire.budgets.update({direction: at}))
+        wire.budgets.clear()
+        if wire.cuts == cuts:
+            assert at > 0
+            return
+        yield found
+
+
+@pytest.mark.parametrize("stride", [23, pytest.param(1, marks=pytest.mark.long)])
+@pytest.mark.parametrize("direction", ["up", "down"])
+def test_a_cut_at_any_byte_changes_no_reply(alone, wired, direction, stride):
+    for number, (name, text) in enumerate(STEPS.items()):
+        resp, requests = 2 + number % 2, words_of(text)
+        expected = replies(alone.ports[1], resp, requests)
+        for found in cut_runs(wired, resp, requests, direction, stride):
+            assert found == expected, name
+
+
+@pytest.mark.parametrize("direction", ["up", "down"])
+def test_after_a_cut_a_watched_transaction_is_done_once_or_answers_null(wired, direction):
+    outcomes = {
+        tuple(found[-2:]) for found in cut_runs(wired, 2, words_of("WATCH n; MULTI; INCR n; EXEC"), direction, 3)
+    }
+    assert outcomes == {(b"*1\r\n:1\r\n", b"*2\r\n$1\r\n1\r\n$-1\r\n"), (b"*-1\r\n", b"*2\r\n$-1\r\n$-1\r\n")}
+
+
+def test_a_long_job_outlasts_a_cut(alone, wired):
+    job, (wire, port) = b"j" * (1 << 20), wired
+    with Connection(port) as connection:
+        connection.ask(b"RPUSH", b"jobs", job, b"next")
+        wire.budgets["down"] = 1000
+        assert connection.ask(b"LPOP", b"jobs") == b"$%d\r\n%b\r\n" % (len(job), job)
+        assert not wire.budgets and connection.ask(b"LLEN", b"jobs") == b":1\r\n"
+
+
+def test_a_session_that_is_gone_leaves_a_write_in_doubt_and_never_doubles_it(alone, wired):
+    wire, port = wired
+    with Connection(port) as connection, Connection(alone.ports[1]) as monitor, Connection(alone.ports[1]) as direct:
+        connection.ask(b"DEL", b"gone")
+        monitor.ask(b"MONITOR")
+        connection.send(request(b"BLPOP", b"gone", b"0"))
+        session = monitor.reply().split(b'"')[3]
+        assert direct.ask(b"FPL.SESSION", b"CLOSE", session) == b":1\r\n"
+        direct.ask(b"CLIENT", b"KILL", b"TYPE", b"normal")
+        assert connection.reply().startswith(b"-UNKNOWN ")
+        assert connection.ask(b"RPUSH", b"gone", b"x") == b":1\r\n"
+
+
+def everything(port, data):
+    with socket.create_connection((HOST, port), WAIT_S) as sock:
+        sock.sendall(data)
+        sock.shutdown(socket.SHUT_WR)
+        return sock.makefile("rb").read()
+
+
+@pytest.mark.parametrize(
+    "data",
+    [
+        b'DEL n\r\n\r\nSET n "1"\nINCR n\r\n*0\r\n*-1\r\nGET n\r\nQUIT\r\nINCR n\r\n',
+        b"SET n 5\r\n*1\r\n$x\r\nGET n\r\n",
+        b"*2\r\n:1\r\n",
+        b"DEL n\r\n*2\r.$4\r.INCR..$1\r\nn\n\n*2\r\n$4\r\nINCR\r\n$1\r.n\r\nINCR n\r\n",
+        b'GET "open\r\n',
+        b"*1\r\n$999999999999\r\n",
+        b"POST / HTTP/1.1\r\nHost: here\r\n\r\nSET n 7\r\n",
+        b"\x16\x03\x01\x02\x00\x01\x00\n",
+        b"DEL l\r\nRPUSH l x\r\nBLPOP l 0\r\nBLPOP l 0\r\nPING\r\n",
+        b"CLIENT REPLY OFF\r\nSET n 1\r\nINCR n\r\nCLIENT REPLY ON\r\nCLIENT REPLY SKIP\r\nINCR n\r\nGET n\r\n",
+    ],
+)
+def test_odd_input_and_a_half_closed_connection(alone, proxy, data):
+    assert everything(proxy.port, data) == everything(alone.ports[1], data)
+
+
+def test_a_request_that_is_too_large_harms_neither_its_connection_nor_its_transaction(proxy):
+    with Connection(proxy.port) as connection:
+        connection.ask(b"MULTI")
+        connection.ask(b"SET", b"small", b"1")
+        assert connection.ask(b"SET", b"large", bytes(9 << 20)).startswith(b"-ERR request too large")
+        assert connection.ask(b"EXEC").startswith(b"-EXECABORT")
+        assert connection.ask(b"EXISTS", b"small") == b":0\r\n"
+        assert connection.ask(b"CLUSTER", b"NODES").startswith(b"-ERR the proxy is one plain Redis")
+
+
+def test_a_pipeline_far_above_the_memory_passes_and_a_client_that_never_reads_is_closed(proxy):
+    with Connection(proxy.port) as other, Connection(proxy.port) as deaf:
+        other.ask(b"SET", b"value", bytes(1 << 20))
+        with pytest.raises(OSError):
+            for _ in range(200):
+                deaf.send(request(b"GET", b"value") * 50_000)
+        other.send(request(b"SET", b"value", bytes(100_000)) * 1000)
+        assert {other.reply() for _ in range(1000)} == {b"+OK\r\n"}
+
+
+def test_short_connections_share_sessions(alone, proxy):
+    before = alone.info(1)["sessions"]
+    for _ in range(30):
+        with Connection(proxy.port) as connection:
+            connection.ask(b"SET", b"short", b"1")
+    assert alone.info(1)["sessions"] <= before + 1
+    wait_until(lambda: alone.info(1)["connected_clients"] < 5, "the end of their connections")
+
+
+def test_random_bytes_harm_no_other_client(proxy, fresh_seed):
+    random = Random(fresh_seed)
+    whole = b"".join(request(*words) for text in STEPS.values() for words in words_of(text) if b"0" not in words)
+    with Connection(proxy.port) as other:
+        for _ in range(100):
+            data = bytearray(whole)
+            for _ in range(random.randrange(1, 4)):
+                at = random.randrange(len(data))
+                data[at : at + random.randrange(3)] = random.choice([b"", b"\r\n", b"*", b"$", b"-1", b"9", b"\0"])
+            everything(proxy.port, data)
+            assert other.ask(b"PING") == b"+PONG\r\n"
