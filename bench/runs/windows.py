@@ -12,6 +12,7 @@ from typing import Any
 from fastpaxos_live.client.login import Login
 from fastpaxos_live.ops.errors import CommandFailed
 from fastpaxos_live.ops.remote.query import fetch
+from fastpaxos_live.server.peers.watcher import memory_file
 from fastpaxos_live.testing import Cell, wait_until
 from fastpaxos_live.text import parse_address
 
@@ -190,7 +191,7 @@ class TunedCell(Windows):
 
     def __init__(self, stack: ExitStack, directory: Path, setting: Setting, delay_ms: float) -> None:
         # Each replica counts its syncs in memory, since a mapped file on the measured disk would wait for that disk.
-        counters = {i: os.memfd_create("syncs") for i in range(1, REPLICAS + 1)}
+        counters = {i: memory_file() for i in range(1, REPLICAS + 1)}
         env = {}
         for i, counter in counters.items():
             stack.callback(os.close, counter)

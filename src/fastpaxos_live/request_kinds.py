@@ -13,6 +13,7 @@ UNFLAGGED_WRITES = {"eval", "evalsha", "fcall", "function load", "function delet
 TIMEOUTS = {
     **dict.fromkeys(("blpop", "brpop", "blmove", "brpoplpush", "bzpopmin", "bzpopmax"), -1), "blmpop": 1, "bzmpop": 1,
 }  # fmt: skip
+TIMEOUT_S_MAX = 1e15  # the cell decides about a longer one
 
 
 def name_of(word: str | bytes) -> str:
@@ -44,7 +45,7 @@ def wait_of(words: list[Any]) -> Wait | None:
     """Return the wait of a request. None: it has none, or a mistake that the cell will name."""
     name = name_of(words[0])
     at, per_second, streams = TIMEOUTS.get(name, 0), 1, 0
-    with suppress(IndexError, ValueError):
+    with suppress(IndexError, ValueError, OverflowError):
         if name in ("xread", "xreadgroup"):
             options = request_keys.read_options(words)
             keys_at = options.pop(b"STREAMS")
@@ -52,7 +53,9 @@ def wait_of(words: list[Any]) -> Wait | None:
                 return None
             at, per_second = options.get(b"BLOCK", 0), 1000
             streams = (len(words) - keys_at) // 2 if name == "xread" else 0
-        if at and 0 <= (timeout := (int if per_second > 1 else float)(bytes_of(words[at]))) < inf:
+        if not at or b"_" in (text := bytes_of(words[at])) or text != text.strip():  # only Python takes those
+            return None
+        if 0 <= (timeout := (int if per_second > 1 else float)(text)) / per_second < TIMEOUT_S_MAX:
             return Wait(at, per_second, timeout / per_second or inf, streams)
     return None
 

@@ -16,6 +16,7 @@ from tests.kit import ROOT
 from fastpaxos_live.testing import HOST, wait_until
 
 PIDFD_GETFD, SO_ATTACH_FILTER = 438, 26
+PIDFD_OPEN = 434  # some builds of Python have no os.pidfd_open
 LOAD, LOAD_LENGTH, JUMP_IF_GREATER, RETURN, RANDOM = 0x20, 0x80, 0x25, 0x06, 0xFFFFF038  # of classic BPF
 ALL = 0xFFFFFFFF
 SMALL_MACHINE = """
@@ -100,7 +101,7 @@ def _filter(cell, *test):
     id, libc = cell.ids[-1], ctypes.CDLL(None)
     steps = *test, (RETURN, 0, 0, 0), (RETURN, 0, 0, ALL)
     program = ctypes.create_string_buffer(b"".join(struct.pack("HBBI", *step) for step in steps))
-    process, found = os.pidfd_open(cell.pid(id)), 0
+    process, found = libc.syscall(PIDFD_OPEN, cell.pid(id), 0), 0
     for path in Path(f"/proc/{cell.pid(id)}/fd").iterdir():
         if path.is_socket() and (file := libc.syscall(PIDFD_GETFD, process, int(path.name), 0)) >= 0:
             with socket.socket(fileno=file) as copy:

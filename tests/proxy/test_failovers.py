@@ -69,7 +69,8 @@ def test_no_client_notices(tmp_path, settings):
             login |= {"ssl": True, "ssl_ca_certs": str(tls / "ca.crt")}
             rights = "on >own ~a ~b ~jobs &news +@read +@write +@pubsub +@transaction +@connection"
             cell.client(cell.master()).execute_command("ACL", "SETUSER", "app", *rights.split())
-        with proxy_to(cell.addresses(), *options, env=env) as proxy, ThreadPoolExecutor() as threads:
+        follower = f"{HOST}:{cell.ports[cell.master() % 3 + 1]}"
+        with proxy_to(follower, *options, env=env) as proxy, ThreadPoolExecutor() as threads:
             subscribers = [plain(proxy.port, protocol=resp, **login).pubsub() for resp in (2, 3)]
             for subscriber in subscribers:
                 subscriber.subscribe("news")
@@ -118,6 +119,8 @@ def test_without_a_master_nothing_of_a_transaction_or_behind_a_select_runs(tmp_p
             assert queued.ask(b"MULTI") == b"+OK\r\n"
             selecting.send(request(b"SELECT", b"1") + request(b"INCR", b"n"))
             assert selecting.reply().startswith(b"-CLUSTERDOWN") and selecting.is_closed()
+            with Connection(proxy.port) as leaving:
+                leaving.send(request(b"INCR", b"n"))
             cell.start(1)
             wait_until(lambda: plain(proxy.port).ping(), "the master")
             assert queued.ask(b"INCR", b"n") == b"+QUEUED\r\n" and queued.ask(b"EXEC").startswith(b"-CLUSTERDOWN")

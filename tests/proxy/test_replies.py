@@ -30,7 +30,8 @@ OTHERS = [
     "MULTI; SELECT 3; INCR n; EXEC; GET n; SELECT 0; EXEC; DISCARD; MULTI; MULTI; WATCH a; EXEC; MULTI; EXEC",
     "MULTI; DISCARD x; EXEC; MULTI; INCR n; EXEC x; GET n; MULTI; INCR n; RESET; GET n",
     "SUBSCRIBE c; UNSUBSCRIBE c; SUBSCRIBE; PUNSUBSCRIBE; PSUBSCRIBE c*; PING; PUNSUBSCRIBE c*; GET n",
-    "BLPOP none 0.01; BLPOP none -1; XREAD BLOCK 5 STREAMS s $; WAIT 0 0; NOTHING a b; SCRIPT EXISTS abc",
+    "BLPOP none 0.01; BLPOP none -1; RPUSH l x; BLPOP l 1_0; BLPOP l 1e30",
+    "XREAD BLOCK 5 STREAMS s $; WAIT 0 0; NOTHING a b; SCRIPT EXISTS abc",
     "FPL.MULTIOP THEN 2 INCR n; INCR n; FPL.MULTIOP THEN 2 INCR n; PUBLISH c m; SET a b; SCAN 0 MATCH a; SET c d",
 ]
 
@@ -199,3 +200,38 @@ def test_random_bytes_harm_no_other_client(proxy, fresh_seed):
                 data[at : at + random.randrange(3)] = random.choice([b"", b"\r\n", b"*", b"$", b"-1", b"9", b"\0"])
             everything(proxy.port, data)
             assert other.ask(b"PING") == b"+PONG\r\n"
+
+
+def test_a_master_without_room_for_the_next_connection_doubles_no_write(alone, wired):
+    (wire, port), direct = wired, alone.client(1, single_connection_client=True)
+    with Connection(port) as connection:
+        connection.ask(b"SET", b"full", b"0")
+        refused, limit = direct.info()["rejected_connections"], direct.config_get("maxclients")["maxclients"]
+        direct.config_set("maxclients", 1)
+        wire.budgets["down"] = 0
+        connection.send(request(b"INCR", b"full") * 3)
+        wait_until(lambda: direct.info()["rejected_connections"] > refused + 1, "refusals")
+        direct.config_set("maxclients", limit)
+        assert [connection.reply() for _ in range(3)] == [b":1\r\n", b":2\r\n", b":3\r\n"]
+
+
+def test_no_cache_stays_stale(alone, wired):
+    wire, port = wired
+    alone.client(1).execute_command("ACL", "SETUSER", "fresh", "on", ">x", "~*", "+@all")  # it has no session yet
+    with Connection(port) as connection:
+        for words in words_of("HELLO 3 AUTH fresh x; CLIENT TRACKING ON OPTIN; CLIENT CACHING YES; MULTI; GET c; EXEC"):
+            connection.ask(*words)
+        alone.client(1).set("c", 1)
+        assert connection.reply() == b">2\r\n$10\r\ninvalidate\r\n*1\r\n$1\r\nc\r\n"
+        wire.budgets["down"] = 0
+        connection.send(b"".join(request(*words) for words in words_of("SET d 1; GET c; SET d 2")))
+        while connection.reply() != b"$1\r\n1\r\n":
+            pass
+        assert [connection.reply(), connection.reply()] == [b"+OK\r\n", b">2\r\n$10\r\ninvalidate\r\n_\r\n"]
+
+
+def test_clients_that_leave_within_a_transaction_leave_their_sessions(alone, proxy):
+    before = alone.info(1)["sessions"]
+    for _ in range(20):
+        assert everything(proxy.port, b"MULTI\r\n") == b"+OK\r\n"
+    assert alone.info(1)["sessions"] <= before + 1

@@ -53,7 +53,7 @@ def test_each_client_gets_its_own_replies_amid_kills_and_reconnects(cell):
     def kill():
         while not is_done.wait(0.01):
             for id in cell.ids:
-                with cell.client(id) as client:
+                with cell.client(id) as client, suppress(redis.ConnectionError):  # the last kill may reach it late
                     client.client_kill_filter(_type="normal")
 
     is_done = Event()

@@ -56,6 +56,7 @@ class Conversation(Moving):
         self._is_served = False  # a task runs
         self._transaction: Transaction | None = None
         self._watched_at: End | None = None  # the connection that watches its keys
+        self._parcels_at: End | None = None  # the connection that has been asked for parcels
         self._is_off = self._skips = False  # by CLIENT REPLY
 
     def hold(self) -> None:
@@ -75,6 +76,7 @@ class Conversation(Moving):
             if counts["closed"].bit_count() == 1:  # ever more seldom
                 self.shared.runtime.log.warning("closed a client", reason=reason, so_far=counts["closed"])
         self.is_over = True
+        self._leave(is_open=False)
         self.drop_requests()
         (self.client.abort if at_once else self.client.close)()
         self.hold()
@@ -94,6 +96,9 @@ class Conversation(Moving):
 
     def _follow_state(self) -> None:
         state, is_bare = self.state, self.state.resp == 2
+        if self.is_settled:  # the present connection does not track the keys of that reply
+            self.is_settled = False
+            self.invalidate()
         self.pool = self.shared.pools.setdefault(state.user, [])
         self.is_eager = state.is_subscriber() or state.is_tracked()
         self.drops_parcels = is_bare and not state.is_subscriber()  # they would pass for replies
@@ -214,7 +219,7 @@ class Conversation(Moving):
             self.is_watching = False
         elif name == b"reset":
             self._leave(is_open=False)
-            self.state, self._is_off, self.is_muted = State(), False, False
+            self.state, self._is_off, self.is_muted, self._parcels_at = State(), False, False, None
         elif State.is_changed_by(words):
             self.state.note(words)
 
@@ -327,7 +332,8 @@ class Conversation(Moving):
                 reply = await self.reply(is_blocking=True)
             if reply is None and self.client.has_ended:
                 raise Gone
-            if reply is None or is_transient(reply) and reply != UNKNOWN:
+            is_in_doubt = reply is not None and reply.startswith(b"-UNKNOWN") and kind_of(words) == kinds.WRITE
+            if reply is None or is_transient(reply) and not is_in_doubt:
                 await self.pause(reply)
             elif reply not in _NULLS or slice_s < BLOCK_S or is_unblocked(now() - began, slice_s):
                 return reply
@@ -336,16 +342,18 @@ class Conversation(Moving):
     async def _subscribe(self, words: Words) -> bytes:
         # The number of confirmations is unknown, so another request ends them. It also brings a position after them.
         while True:
-            await self.connect()
-            self.send(RESUME, words, RESUME)
-            reply, confirmed, self.takes_pushes = await self.reply(), 0, True
-            while reply is not None and (reply := await self.reply()) is not None and reply[:1] not in b"+-":
-                word, name, *_ = elements(reply)
+            if self._parcels_at is not self.server or not self.is_ready():
+                if (refusal := await self.repeated(RESUME)) != OK:  # without parcels, a message could pass for a reply
+                    return refusal
+                self._parcels_at = self.server
+            self.send(words, RESUME)
+            confirmed, self.takes_pushes = 0, True
+            while (reply := await self.reply()) is not None and reply[:1] not in b"+-":
+                word, name, _ = elements(reply)
+                self.state.confirm(text_of(word), text_of(name))
                 self.client.write(reply)
-                if text_of(word) == words[0].lower():  # without the right to parcels, other pushes come between
-                    self.state.confirm(text_of(word), text_of(name))
-                    self._follow_state()
-                    confirmed += 1
+                self._follow_state()
+                confirmed += 1
             self.takes_pushes = False
             if confirmed:
                 if reply is None and confirmed < len(words) - 1:

@@ -5,6 +5,17 @@ cdef enum:
     CONGESTED_BYTES = 1 << 20   # that wait for a client: then its link takes no more replies, and begins no step
 
 
+cdef inline size_t trimmed(Buf *buffer) noexcept nogil:
+    # Return the size of a buffer, after freeing its memory if a few bytes keep much of that.
+    cdef Buf small
+    if buffer.capacity > 4 * u64_max(buf_size(buffer), EMPTY_BYTES):
+        memset(&small, 0, sizeof(small))
+        buf_add(&small, buffer.data + buffer.start, buf_size(buffer))
+        buf_free(buffer)
+        buffer[0] = small
+    return buf_size(buffer)
+
+
 cdef class Relay:
     def __init__(self, size_t bytes_max, size_t value_bytes_max, on_touch, on_full):
         self.touched, self.on_touch, self.on_full = [], on_touch, on_full

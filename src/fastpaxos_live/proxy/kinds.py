@@ -20,7 +20,7 @@ _LOOKS = {"get", "list", "len", "latest", "history", "users", "getuser", "help"}
 
 _TRANSIENT = re.compile(
     rf"-(TRYAGAIN|UNKNOWN) .*({phrases.NOTHING_DONE}|{phrases.IN_DOUBT})|-TRYAGAIN [Tt]his replica "
-    r"|-CLUSTERDOWN The cell has no master|-LOADING |-MOVED \d+ \S+\r\n".encode()
+    r"|-CLUSTERDOWN The cell has no master|-MOVED \d+ \S+\r\n".encode()
 )
 _REFUSED = re.compile(rf"-(NOSESSION|NOPERM|NOAUTH|OOM|ERR disk) |-.*{phrases.NOTHING_DONE}".encode())
 

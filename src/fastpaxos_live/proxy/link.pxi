@@ -133,10 +133,10 @@ cdef class Link:
         return self.client.is_congested() or not self.is_ahead() or buf_size(&end.input) < STEP_BYTES
 
     cdef int account(self) except -1:
-        cdef size_t size = buf_size(&self.client.input) + buf_size(&self.client.output) + buf_size(&self.texts)
+        cdef size_t size = trimmed(&self.client.input) + trimmed(&self.client.output) + trimmed(&self.texts)
         size += self.kept_bytes
         if self.server is not None:
-            size += buf_size(&self.server.input) + buf_size(&self.server.output)
+            size += trimmed(&self.server.input) + trimmed(&self.server.output)
         self.relay.bytes += size - self.buffered
         self.buffered = size
         if self.relay.bytes > self.relay.bytes_max:

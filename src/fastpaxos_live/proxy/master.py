@@ -111,8 +111,8 @@ class Master:
             if not is_transient(error):
                 self.refusals[address] = str(problem)
             return False
-        if address in self._given:
-            self._cell = cell
+        if address in self._given and cell.partition(b".")[0] == (self._cell or cell).partition(b".")[0]:
+            self._cell = cell  # a restore or a recovery begins a generation
         elif cell != self._cell:
             self.problems[address] = "another cell has this address"
             return False
@@ -120,15 +120,19 @@ class Master:
         self.refusals.pop(address, None)
         self._names[address] = name
         self._note(address, int(epoch))
+        known = {self._names.get(given) for given in self._given}
+        others = [member for name, member in members.items() if name not in known]
         if address == self.address and int(epoch):
             self.confirmed_at, self.is_standalone = self._runtime.now(), bool(int(is_standalone))
-            known = {self._names.get(given) for given in self._given}
-            self._follow([member for name, member in members.items() if name not in known])
+            self._follow(others)
+        elif not self.is_there.is_set:  # a follower's list may be outdated, so it only adds
+            self._follow([*self._tasks, *others])
         return True
 
     def _note(self, address: Address, epoch: int) -> None:
         self._epochs[address] = epoch
-        # A master that hangs keeps its claim, but its successor has a higher epoch. One may have two addresses.
+        # A master that hangs keeps its claim, but its successor has a higher epoch. Of two addresses that lead to
+        # one master, the present one stays.
         best = max(self._epochs, key=lambda each: (self._epochs[each], each == self.address))
         if not self._epochs[best]:
             self.is_there.clear()

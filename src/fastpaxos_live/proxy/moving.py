@@ -7,7 +7,7 @@ from sys import maxsize
 
 from ..host.runtime import Event, Runtime, sleep
 from ..spec import phrases
-from ..spec.errors import ERR_NO_SESSION, ERR_NOT_KEPT, ERR_SETTLED
+from ..spec.errors import ERR_NO_SESSION, ERR_SETTLED
 from ._relay import Link, Relay, Session
 from .kinds import Words, denies, encode, is_transient, may_refuse_settling, text_of
 from .master import Dial, Master
@@ -55,6 +55,7 @@ class Moving(Link):
         self.pool = shared.pools.setdefault(self.state.user, [])
         self.changed = Event()
         self.is_over = False  # it has no more requests
+        self.is_settled = False  # its last reply is one from before a move
         self._has_connected = False
         self._troubled = -1  # `answered`, when the following three were begun
         self._since = 0.0  # the first attempt has failed
@@ -105,11 +106,12 @@ class Moving(Link):
 
     async def connect(self) -> None:
         """Connect to the master, unless that is done. Raises Outage, Gone."""
-        master = self.shared.master
+        master, is_late = self.shared.master, self._has_connected and not self.is_ready()
         while not self.is_ready():
             self.disconnect()
             if self._has_connected and self.state.is_bound():
                 raise Gone("its invalidations are redirected")
+            is_late |= not master.is_there.is_set
             if not await master.is_there.wait(self._patience_s()) or master.silent_s() > self.shared.wait_s:
                 raise Outage(NO_MASTER)
             assert master.address is not None
@@ -121,10 +123,16 @@ class Moving(Link):
                 is_gap = reply.startswith(b"-NOMESSAGES")
                 raise Gone("it has missed messages" if is_gap else "its login or state was refused")
         self._has_connected = True
+        if is_late and self.client.has_ended:  # it has given up, and may have sent newer writes elsewhere
+            raise Gone
 
     async def _greet(self) -> bytes | None:
         # Returns the first error, or else any reply.
         requests, reply = self.state.greeting(), b"+OK\r\n" if self.is_ready() else None
+        if self._has_connected:  # a refusal of the connection, as by `maxclients`, must not pass for an outcome
+            self.send([b"HELLO", b"FPL"])
+            if (first := await self.reply()) is None or first[:1] == b"-" and not first.startswith(b"-NOAUTH"):
+                return None
         if self.state.is_subscriber():
             if not self.position:
                 return b"-NOMESSAGES"
@@ -171,7 +179,7 @@ class Moving(Link):
             raise Outage(reply if reply and reply.startswith(b"-TRYAGAIN") else NO_MASTER)
 
     async def pause(self, reply: bytes | None) -> None:
-        """Do both."""
+        """Note a failed attempt, and raise Outage unless the request gets another one."""
         await self.interrupted(reply)
         self.check_patience(reply)
 
@@ -203,8 +211,14 @@ class Moving(Link):
                 user=self.state.user.decode(errors="replace"),
                 hint="allow it +fpl.session",
             )
+        await self._repeat_caching()
         self.shared.counts["sessions"] += reply[:1] == b"$"
         return Session(text_of(reply)) if reply[:1] == b"$" else None
+
+    async def _repeat_caching(self) -> None:
+        # CLIENT CACHING counts for the next request, which has been one of the proxy's own.
+        if self.state.caching:
+            await self.repeated(self.state.caching)
 
     def give_back(self, session: Session) -> None:
         session.used_at = self.relay.ticks
@@ -221,14 +235,14 @@ class Moving(Link):
         return await self.outcome(session, reply)
 
     async def outcome(self, session: Session, reply: bytes | None) -> bytes | None:
-        """Do the same for a request that has got this reply, or none."""
+        """Return the outcome of a session's last request, which has got this reply or none. None: it was not done."""
         if reply is not None and not is_transient(reply):
             if reply == ERR_NO_SESSION or denies(reply, b"fpl.session"):
                 return None
             self.give_back(session)
             return reply
         await self.interrupted(reply)
-        breaks, self._breaks = self._breaks, -maxsize  # SETTLE causes none
+        breaks, self._breaks = self._breaks, -maxsize  # those under SETTLE do not count against the request
         try:
             settled = await self.repeated(
                 [b"FPL.SESSION", b"SETTLE", session.id, b"%d" % session.number, self.shared.token]
@@ -244,6 +258,8 @@ class Moving(Link):
         self.shared.counts["done" if is_done else "not_done"] += 1
         if not is_done:
             self.check_patience(reply)
+            await self._repeat_caching()
+        self.is_settled = is_done
         return settled if is_done else None
 
     async def exactly_once(self, make: Callable[[], Words], is_blocking: bool = False) -> bytes:
@@ -269,7 +285,7 @@ class Moving(Link):
         except Outage:
             self.abandon()
             raise
-        if reply is not None and (count == 1 or reply[:1] != b"-" or reply in (UNKNOWN, ERR_NOT_KEPT)):
+        if reply is not None and (count == 1 or reply[:1] != b"-" or reply == UNKNOWN or self.is_settled):
             return self.finish(reply)
         self.abandon()
         if reply is not None:  # a MultiOp that is refused has done nothing

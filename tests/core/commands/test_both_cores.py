@@ -9,6 +9,7 @@ from tests.core.store.probes import pair
 from tests.redis_server.resp_requests import INTEGERS, KEYS, OPTIONS, VALUES, multiop, part_of, wild
 
 from fastpaxos_live.codec import frames, ops
+from fastpaxos_live.codec.check import is_repeatable
 from fastpaxos_live.reference.commands import dispatch
 from fastpaxos_live.reference.commands.request import READ, REPLY, WRITE
 from fastpaxos_live.spec import formats, operations
@@ -172,8 +173,8 @@ def test_sessions(seed: int) -> None:
         data = request(b"FPL.SESSION", *args)
         kind, operation = reference.encode(data)
         assert compiled.encode(data) == (kind, operation)
-        if kind != WRITE:
-            continue
+        if kind != WRITE or ops.op_code(operation, 0) == operations.OP_SESSION and not is_repeatable(operation):
+            continue  # the log gets only the writes and the reply of such a request
         for probe in probes:
             probe.expire(time_ms)
         bounds = [probe.bound(operation) for probe in probes]

@@ -37,8 +37,8 @@ def reap_earlier() -> None:
             pass
 
 
-def _memory_file() -> int:
-    # Some builds of Python have no os.memfd_create.
+def memory_file() -> int:
+    """Return the descriptor of a new file in memory. Some builds of Python have no os.memfd_create."""
     if (file := int(ctypes.CDLL(None, use_errno=True).memfd_create(b"watcher", _CLOSE_ON_EXEC))) < 0:
         raise OSError(ctypes.get_errno(), os.strerror(ctypes.get_errno()))
     return file
@@ -78,7 +78,7 @@ class Watcher:
 
     def _start(self) -> None:
         try:
-            self._file = _memory_file()
+            self._file = memory_file()
             os.ftruncate(self._file, program.SHARED_BYTES)
             self._shared = mmap.mmap(self._file, program.SHARED_BYTES)
             self._publish()
