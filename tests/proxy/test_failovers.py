@@ -1,18 +1,21 @@
 """Real clients of a proxy, while its master dies, hangs or hands over."""
 
+import errno
 import os
 import signal
 import threading
 import urllib.request
 from concurrent.futures import ThreadPoolExecutor
+from contextlib import closing
 from itertools import count
 
 import pytest
 import redis
+from bench.systems.disks import Call, Disks, Fault
 from redis.backoff import NoBackoff
 from redis.retry import Retry
 from tests.kit.programs import assert_one_line, run
-from tests.kit.proxies import Connection, proxy_to
+from tests.kit.proxies import Connection, Wire, proxy_to
 
 from fastpaxos_live.testing import HOST, WAIT_S, Cell, free_ports, request, wait_until
 
@@ -152,3 +155,21 @@ def test_refusals_at_the_start(alone, proxy, tmp_path):
     with Cell(tmp_path / "locked", 1, password="secret") as cell:
         done = run("proxy", cell.addresses(), "--port", port)
         assert done.returncode == 1 and "refuses the proxy: NOAUTH" in done.stderr.splitlines()[-1]
+
+
+@pytest.mark.long
+def test_a_full_disk_leaves_no_write_in_doubt(tmp_path):
+    disks = Disks(tmp_path, 1)
+    with Cell(tmp_path / "cell", 1, limits={"segment_bytes": 1 << 17}, env=disks.env) as cell:
+        with closing(wire := Wire(cell.ports[1])), proxy_to(wire.address) as proxy:
+            client = plain(proxy.port)
+            disks.strike(Fault("*.new", Call.WRITE, errno.ENOSPC))
+            with pytest.raises(redis.ResponseError, match="disk full"):
+                for number in count():
+                    client.set(number, bytes(1000))
+            for number, direction in enumerate(["up", "down"]):
+                wire.budgets[direction] = 0
+                assert client.delete(number) == 1 and not wire.budgets
+            wire.budgets["down"] = 0
+            with pytest.raises(redis.ResponseError, match="disk full"):
+                client.set("more", bytes(1000))
