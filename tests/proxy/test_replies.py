@@ -127,7 +127,7 @@ def test_a_session_that_is_gone_leaves_a_write_in_doubt_and_never_doubles_it(alo
         connection.ask(b"DEL", b"gone")
         monitor.ask(b"MONITOR")
         connection.send(request(b"BLPOP", b"gone", b"0"))
-        session = monitor.reply().split(b'"')[3]
+        session = next(line for line in iter(monitor.reply, None) if b"BLPOP" in line).split(b'"')[3]
         assert direct.ask(b"FPL.SESSION", b"CLOSE", session) == b":1\r\n"
         direct.ask(b"CLIENT", b"KILL", b"TYPE", b"normal")
         assert connection.reply().startswith(b"-UNKNOWN ")

@@ -13,12 +13,11 @@ from .kinds import Words, denies, encode, is_transient, may_refuse_settling, tex
 from .master import Dial, Master
 from .state import State
 
-BREAKS_MAX = 3  # of connections under one request, which may be the cause
 PAUSE_S, PAUSE_S_MAX = 0.002, 0.1  # before the second attempt, and before later ones
 
 UNKNOWN = f"-UNKNOWN the proxy has lost the master, it is not known {phrases.IN_DOUBT}\r\n".encode()
 NO_MASTER = b"-CLUSTERDOWN The cell has no master\r\n"
-TOO_MANY_BREAKS = f"-TRYAGAIN the master was lost {BREAKS_MAX} times under this, {phrases.NOTHING_DONE}\r\n".encode()
+TOO_MANY_BREAKS = f"-TRYAGAIN the master was lost again and again under this, {phrases.NOTHING_DONE}\r\n".encode()
 INVALIDATE_ALL = b">2\r\n$10\r\ninvalidate\r\n_\r\n"
 RESUME = [b"FPL.PROXY", b"RESUME"]
 
@@ -40,6 +39,7 @@ class Shared:
     dial: Dial
     master: Master
     wait_s: float  # for a master
+    breaks_max: int  # see `Options`
     token: bytes  # no other reply has it
     pools: dict[bytes, list[Session]] = field(default_factory=dict)  # by user
     sessionless: set[bytes] = field(default_factory=set)  # the users that were refused a session
@@ -173,7 +173,7 @@ class Moving(Link):
 
     def check_patience(self, reply: bytes | None) -> None:
         """Raise Outage unless a request that was not executed gets another attempt."""
-        if self._troubled == self.answered and self._breaks >= BREAKS_MAX:
+        if self._troubled == self.answered and self._breaks >= self.shared.breaks_max:
             raise Outage(TOO_MANY_BREAKS)
         if self._patience_s() <= 0:
             raise Outage(reply if reply and reply.startswith(b"-TRYAGAIN") else NO_MASTER)

@@ -23,6 +23,7 @@ class Options(NamedTuple):
 
     wait_s: float = 30.0  # for a master
     memory_bytes: int = 256 << 20  # of all buffers
+    breaks_max: int = 3  # of connections under one request, which may be their cause
 
 
 class Proxy:
@@ -44,7 +45,8 @@ class Proxy:
         self.relay = Relay(options.memory_bytes, value_bytes_max, on_touch, self._evict)
         self.clients: dict[Conversation, None] = {}
         self.master = Master(runtime, self._dial, addresses, login, self._move)
-        self.shared = Shared(runtime, self.relay, self._dial, self.master, options.wait_s, b"%x" % runtime.random_id())
+        token = b"%x" % runtime.random_id()
+        self.shared = Shared(runtime, self.relay, self._dial, self.master, options.wait_s, options.breaks_max, token)
         self._is_evicting = False
         self._timer = runtime.call_later(TICK_S, self._tick)
 

@@ -6,7 +6,6 @@ from random import Random
 from typing import TYPE_CHECKING, Any
 
 from ...proxy._relay import End
-from ...proxy.moving import TOO_MANY_BREAKS
 from ...proxy.proxy import Options, Proxy
 from ...text import Address
 from ..cell.link import Error, Link
@@ -19,7 +18,7 @@ from .pushes import Pushed, Subscriber
 if TYPE_CHECKING:
     from ..cell.world import World
 
-WAIT_S = 3600.0  # longer than a run, so no outage shows
+PATIENT = Options(wait_s=3600, breaks_max=10_000)  # more than a run has, so no client may get an error
 STUCK_US = 2_000_000
 PROXIED_AT = 9  # a database that no other client uses
 SCRIPT = b"redis.call('PUBLISH', 'unheard', 'x') return redis.call('INCR', KEYS[1])"
@@ -87,7 +86,7 @@ class ProxyMachine:
             self._proxy = Proxy(
                 runtime,
                 [Address("machine", number) for number in range(1, world.plan.replicas + 1)],
-                Options(WAIT_S),
+                PATIENT,
                 connect=lambda address, end: world.after(world.network.delay(), self._connect, address, end),
                 on_touch=lambda: world.after(0, self._carry),
             )
@@ -175,7 +174,7 @@ class ProxiedWriter(_Proxied):
         self.world.count("proxied_reply")
 
     def _counted(self, reply: Any) -> None:
-        if reply is not None and reply != TOO_MANY_BREAKS[1:-2]:  # null: a watched key may have changed
+        if reply is not None:  # null: a watched key may have changed
             self._count += 1
             self._expect(self._count, reply[0] if isinstance(reply, list) else reply)
 
