@@ -1,5 +1,5 @@
 import pytest
-from tests.kit.proxies import proxy_to
+from tests.kit.proxies import Connection, proxy_to
 
 from fastpaxos_live.testing import LONG_LEASE, Cell
 
@@ -13,4 +13,6 @@ def alone(tmp_path_factory):
 @pytest.fixture(scope="module")
 def proxy(alone):
     with proxy_to(alone.addresses(), "--memory", "32MiB") as process:
+        with Connection(process.port) as first:
+            first.ask(b"PING")
         yield process

@@ -13,6 +13,7 @@ from .kinds import Words, denies, encode, is_transient, may_refuse_settling, tex
 from .master import Dial, Master
 from .state import State
 
+LATE_S = 1.0  # for a first connection, after which a client's FIN is no longer taken for the mere end of its requests
 PAUSE_S, PAUSE_S_MAX = 0.002, 0.1  # before the second attempt, and before later ones
 
 UNKNOWN = f"-UNKNOWN the proxy has lost the master, it is not known {phrases.IN_DOUBT}\r\n".encode()
@@ -106,12 +107,12 @@ class Moving(Link):
 
     async def connect(self) -> None:
         """Connect to the master, unless that is done. Raises Outage, Gone."""
-        master, is_late = self.shared.master, self._has_connected and not self.is_ready()
+        master, began = self.shared.master, self.shared.runtime.now()
+        has_moved = self._has_connected and not self.is_ready()
         while not self.is_ready():
             self.disconnect()
             if self._has_connected and self.state.is_bound():
                 raise Gone("its invalidations are redirected")
-            is_late |= not master.is_there.is_set
             if not await master.is_there.wait(self._patience_s()) or master.silent_s() > self.shared.wait_s:
                 raise Outage(NO_MASTER)
             assert master.address is not None
@@ -123,8 +124,8 @@ class Moving(Link):
                 is_gap = reply.startswith(b"-NOMESSAGES")
                 raise Gone("it has missed messages" if is_gap else "its login or state was refused")
         self._has_connected = True
-        if is_late and self.client.has_ended:  # it has given up, and may have sent newer writes elsewhere
-            raise Gone
+        if self.client.has_ended and (has_moved or self.shared.runtime.now() > began + LATE_S):
+            raise Gone  # it has given up, and may have sent newer writes elsewhere
 
     async def _greet(self) -> bytes | None:
         # Returns the first error, or else any reply.
