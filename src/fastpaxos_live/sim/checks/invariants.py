@@ -31,6 +31,7 @@ from ...codec.frames import BadFrame, frame_decode, frame_length, members_decode
 from ...spec.formats import (
     ACCEPT,
     ACK,
+    ENLIST,
     ENTRY,
     HEADER_BYTES,
     HEARTBEAT,
@@ -354,6 +355,8 @@ class CellCheck:
             # At its removal, answers may be waiting for its disk, and a candidate sends a last heartbeat.
             if not fields[4] and kind in _OF_MEMBERS and (not view.was_removed or kind in (PROPOSE, ACCEPT)):
                 raise Violation(f"replica {replica} takes part in {number_text(number)}, while it is non-voting")
+            if kind == ENLIST and self.chosen.voters_at(view.applied + 1).keys() == {view.replica_id}:
+                self.lowest.setdefault(number, view.applied + 1)  # no frame need have shown a sole voter's proposals
             if (kind == ACCEPT or kind == HEARTBEAT) and number > view.leads:
                 view.led, view.leads = view.leads, number
             if kind == HEARTBEAT_ACK:
