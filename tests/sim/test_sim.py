@@ -38,10 +38,10 @@ OPERATIONS_PER_SEED = 10
 OPERATIONS_MEAN = 500
 SPARSE = {
     "majority_loss": (0, 50), "stale_master": (10, 50), "bulk": (10, 50), "backpressure": (10, 50), "queues": (10, 250),
-    "members": (10, 400), "changes": (10, 400),
+    "members": (10, 400), "changes": (10, 400), "uncopied_clocks": (10, 250),
 }  # fmt: skip
 """Least and mean operations per seed, for plans with few: a spoiled cell does nothing, large requests are rare, and
-consumers wait, as do all clients while members are missing."""
+consumers wait, as do all clients while members are missing, or after all machines have crashed."""
 SEEDS_OF = {
     "bulk": range(0, 3), "backpressure": range(0, 2), "large": range(0, 3), "disk": range(0, 80),
     "majority_loss": range(0, 80),
