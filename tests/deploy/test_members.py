@@ -182,7 +182,8 @@ def test_twenty_changes_under_load_and_partitions(network: Network, reads: str) 
     settings = {"FASTPAXOS_REPLICAS": f"{name}={first.address}", "FASTPAXOS_READS": reads, **FOUNDER}
     site.start(name, first, "--new", **settings)
     site.master()
-    site.replicas[name][1].terminate()  # a cell of one does not grow while it runs with --new
+    # A cell of one does not grow while it runs with --new. A signal would reach only the program that has started it.
+    site.desk.attempt(["redis-cli", "-h", first.address, "-p", site.address().rpartition(":")[2], "SHUTDOWN"])
     site.replicas[name][1].wait(WAIT_S)
     site.start(name, first, **settings)
     site.master()
