@@ -9,6 +9,7 @@ from fastpaxos_live.host.pushes import hub
 
 NAMES = ("a", "ab", "room:1", "room:12:x", "__keyspace@0__:a", "__keyevent@0__:set")
 PATTERNS = ("*", "a*", "*b", "room:*:x", "r?om:*", "[ar]*1*", "ab*ab", "__key*__:*")
+PATTERNS += ("*:1* *:12* *m:* *2:x* *__*", "r*o*:*x r*:1*x r*om*x")  # with middles
 MODES = ("", "NOLOOP", "OPTIN", "OPTOUT", "BCAST", "BCAST PREFIX a NOLOOP", "REDIRECT {id}")
 REQUESTS = (
     "SUBSCRIBE {name}", "UNSUBSCRIBE {name}", "SSUBSCRIBE {name}", "PSUBSCRIBE {pattern}", "PUNSUBSCRIBE",
@@ -42,7 +43,8 @@ def change_compiled(cell):
     commands.handle = handle
 
 
-@pytest.mark.parametrize(("step_work", "events"), [(hub.STEP_WORK, "KEA"), (hub.STEP_WORK, ""), (4000, "E$")])
+@pytest.mark.parametrize(("step_work", "events"), [
+    (hub.STEP_WORK, "KEA"), (hub.STEP_WORK, ""), (4000, "E$"), (40_000, "KE$")])
 def test_generated_requests(monkeypatch, fresh_seed, step_work, events):
     monkeypatch.setattr(hub, "STEP_WORK", step_work)
     random, cells = Random(f"{fresh_seed} {events}"), (Talking("cython"), Talking("cython"))

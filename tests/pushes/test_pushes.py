@@ -458,6 +458,20 @@ def test_a_delivery_pauses_between_receivers(cell, monkeypatch, command):
     assert [cell.heard(name).count(text.encode()) for name in names] == [1] * len(names)
 
 
+def test_publishers_slow_down_while_the_hub_is_behind(cell, monkeypatch):
+    cell.ask("master", "PSUBSCRIBE c*")
+    one = cell.hub(cell.serving)
+    count = (one.compiled or one.audience).count
+    usual = count(b"c", 0)
+    monkeypatch.setattr(hub, "STEP_WORK", 1)
+    for _ in range(3):
+        one.channels.deliver(b"c", b"m")
+    one.poll()
+    assert count(b"c", 0)[1] > usual[1]
+    cell.idle(30)
+    assert count(b"c", 0) == usual
+
+
 def test_connections_that_go_at_once_lose_their_subscriptions_in_steps(cell, monkeypatch):
     for number in range(5):
         cell.open(f"subscriber {number}", cell.serving)
@@ -470,17 +484,25 @@ def test_connections_that_go_at_once_lose_their_subscriptions_in_steps(cell, mon
     assert cell.ask("master", "PUBSUB CHANNELS") == b"*0\r\n"
 
 
-def test_a_message_meets_only_patterns_with_its_beginning_and_end() -> None:
+def test_a_message_meets_only_patterns_with_its_literal_parts() -> None:
     patterns = Patterns()
     for form, number in product((b"user.%d.*", b"user.*.%d", b"user.[0-9]*x.%d"), range(1000)):
         patterns.add(form % number)
     assert sorted(patterns.matching(b"user.7.x.8", 1 << 30)) == [b"user.*.8", b"user.7.*", b"user.[0-9]*x.8"]
     assert patterns.work < 20_000
+    for form, number in product((b"room.*.%d.*", b"*.in.some.room.*:%d:*", b"*[ab]=%d=?"), range(1000)):
+        patterns.add(form % number)
+    before = patterns.work
+    assert patterns.matching(b"room.x.7.7.chat", 1 << 30) == [b"room.*.7.*"]
+    assert sorted(patterns.matching(b"a.in.some.room.:8:a=9==", 1 << 30)) == [b"*.in.some.room.*:8:*", b"*[ab]=9=?"]
+    assert patterns.work - before < 100_000
+    assert patterns.matching(b"room.%b.7.chat" % bytes(3000), 1 << 30) == [b"room.*.7.*"]
 
 
 def test_the_index_agrees_with_testing_every_pattern() -> None:
     random, patterns = Random(0), Patterns()
     texts = sorted({bytes(random.choices(b"aab*?[]\\-^", k=random.randrange(7))) for _ in range(3000)})
+    texts = sorted({*texts, *(b"*%b*" % text for text in texts[::2])})
     for text in texts:
         patterns.add(text)
     for text in texts[::3]:
@@ -488,6 +510,9 @@ def test_the_index_agrees_with_testing_every_pattern() -> None:
     globs = {text: Glob(text) for at, text in enumerate(texts) if at % 3}
     for name in (bytes(name) for size in range(4) for name in product(b"ab]-", repeat=size)):
         assert sorted(patterns.matching(name, 1 << 30)) == [text for text, glob in globs.items() if glob.matches(name)]
+    for text in globs:
+        patterns.remove(text)
+    assert not patterns.by_prefix
 
 
 @pytest.mark.parametrize("place", ["master", "follower"])

@@ -7,8 +7,11 @@ class CompiledHub:
     def count(self, channel: bytes, flags: int) -> tuple[int, int]:
         """See `Audience.count`."""
 
-    def step(self, work: int) -> bool:
-        """Take notices for that much work. Return whether that was all that `Hub.poll` has to do."""
+    def step(self, work: int, share: int) -> bool:
+        """Take notices for that much work. Return whether that was all that `Hub.poll` has to do.
+
+        `share` is for `Channels.proceed`.
+        """
 
     def change(self, conn: int, resp: int, name: bytes, is_new: bool) -> bytes | None:
         """Subscribe a connection of the master to one channel, or end that. `Audience.report` must follow.

@@ -31,7 +31,7 @@ include "../../core/replica/notice.pyx"
 
 cdef object new_record = tuple.__new__
 cdef int CHANNEL = audience.CHANNEL, PATTERN = audience.PATTERN, SHARD = audience.SHARD
-cdef int64_t COUNT_WORK = audience.COUNT_WORK, RECEIVER_WORK = audience.RECEIVER_WORK
+cdef int64_t COUNT_WORK = audience.COUNT_WORK
 
 
 @cython.final
@@ -51,6 +51,7 @@ cdef class CompiledHub:
     cdef int64_t matched      # for patterns, which `Patterns.work` lacks yet
     cdef int64_t most         # the sum of those two attributes at which the step ends
     cdef int64_t left         # how far they are from that
+    cdef int64_t share        # the work for which a delivery does not pause
     cdef Buf text             # the push that is being made
 
     def __init__(self, hub):
@@ -72,19 +73,21 @@ cdef class CompiledHub:
         if totals and not flags & PUBLISH_SHARD:
             before = self.audience.matched
             found = matching(self, channel, totals, <int64_t>audience.MATCHING_WORK_MAX - before, &work)
-            if found is None or not before:   # the first message of a turn schedules its end
+            if found is None:
                 return self.audience.count(channel, flags)
+            if not before:
+                self.audience.begin_turn()
             for text in found:
                 receivers += <int64_t>totals[text]
             self.audience.matched = before + work
             self.patterns.work += work
-        return receivers, COUNT_WORK + RECEIVER_WORK * receivers + work
+        return receivers, COUNT_WORK + <int64_t>self.audience.receiver_work * receivers + work
 
-    def step(self, int64_t work):
+    def step(self, int64_t work, int64_t share):
         cdef bytes packed = b"" if self.notices else self.replica.drain_packed_notices()
         cdef const char *at = packed
         cdef const char *end = at + len(packed)
-        self.most = self.outlets.work + self.patterns.work + work
+        self.most, self.share = self.outlets.work + self.patterns.work + work, share
         self.look()
         while at < end and not self.is_delivering and self.work + self.matched < self.left and self.take_packed(at):
             at += notice_size(at)
@@ -92,7 +95,7 @@ cdef class CompiledHub:
             self.notices += notices_unpack(at, end)
         while (self.is_delivering or self.notices) and self.work + self.matched < self.left:
             if self.is_delivering:
-                self.leave_to(self.channels.proceed, ())
+                self.leave_to(self.channels.proceed, (share,))
                 continue
             kind, conn, detail, database, key, data = notice = self.notices.popleft()
             if not self.take(kind, conn, detail, database, key, data):

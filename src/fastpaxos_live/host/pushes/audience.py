@@ -27,7 +27,8 @@ PATTERN_BYTES_MAX = 4 << 10  # of a pattern with subscribers
 PART_BYTES = 64 << 10  # after which a part ends
 STEP_NAMES = 1024  # that are added or removed in one step: a few milliseconds
 COUNT_WORK = 1024  # of a call of `count`, in the unit of `work_max`
-RECEIVER_WORK = 256  # more for each receiver, so that a turn publishes no more than a step of the hub delivers
+RECEIVER_WORK = 16  # more for each receiver, so that a turn publishes the short messages of one step of the hub
+BEHIND_WORK = 1024  # in its place while the hub is behind, so that long ones don't fill the queue of notices
 MATCHING_WORK_MAX = 32 << 20  # of one turn, for patterns. A transaction can't be cut short, so its counting is
 
 Name = tuple[int, bytes]
@@ -78,21 +79,26 @@ class Audience:
         self._waiting: deque[tuple[int, int, Callable[[], None]]] = deque()  # for which peer, and how many changes
         self.is_ticking = False
         self.matched = 0  # work of this turn
+        self.receiver_work = RECEIVER_WORK
 
     def count(self, channel: bytes, flags: int) -> tuple[int, int]:
         """See `interfaces.ReplicaDriver.set_audience`."""
         if flags & PUBLISH_SHARD:
             receivers = self.totals[SHARD].get(channel, 0)
-            return receivers, COUNT_WORK + RECEIVER_WORK * receivers
+            return receivers, COUNT_WORK + self.receiver_work * receivers
         receivers, work = self.totals[CHANNEL].get(channel, 0), 0
         if (totals := self.totals[PATTERN]) and (left := MATCHING_WORK_MAX - self.matched) > 0:
             if not self.matched:
-                self._driver.call_later(0, self._end_turn)
+                self.begin_turn()
             before = self.patterns.work
             receivers += sum(totals[pattern] for pattern in self.patterns.matching(channel, left))
             work = self.patterns.work - before
             self.matched += work
-        return receivers, COUNT_WORK + RECEIVER_WORK * receivers + work
+        return receivers, COUNT_WORK + self.receiver_work * receivers + work
+
+    def begin_turn(self) -> None:
+        """Have the budget for matching renewed after this turn."""
+        self._driver.call_later(0, self._end_turn)
 
     def _end_turn(self) -> None:
         self.matched = 0

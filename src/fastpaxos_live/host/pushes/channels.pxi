@@ -15,6 +15,8 @@ cdef int deliver(CompiledHub hub, bytes channel, bytes message, int kind) except
     cdef int64_t each = PUSH_WORK + FRAMING_BYTES + len(channel) + len(message)
     cdef list found = NO_PATTERNS
     cdef dict receivers = (<dict>hub.receivers[kind]).get(channel)
+    if left > 0:
+        left = max(left, hub.share)
     if kind == CHANNEL and by_pattern:
         found = matching(hub, channel, by_pattern, left, &matched)
     left -= matched + each * (0 if receivers is None else len(receivers))

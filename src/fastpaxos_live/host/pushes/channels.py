@@ -202,10 +202,14 @@ class Channels:
         elif receivers:
             self._push(receivers, 3, _MESSAGE[kind] + bulk(channel) + bulk(message))
 
-    def proceed(self) -> None:
-        """Take the oldest delivery one pattern, or some receivers, further."""
-        if not next(self.under_way[0], False):
-            self.under_way.popleft()
+    def proceed(self, work: int) -> None:
+        """Take the oldest delivery to its end, or to its first pause after that much work."""
+        outlets, patterns = self._outlets, self._audience.patterns
+        most = outlets.work + patterns.work + work
+        while next(self.under_way[0], False):
+            if outlets.work + patterns.work >= most:
+                return
+        self.under_way.popleft()
 
     def announcing(self, channel: bytes, message: bytes) -> Iterator[bool]:
         """Deliver a message of the replica itself in steps, to all that have subscribed to it, but not with `*`."""

@@ -15,11 +15,12 @@ from ...spec.pushes import HISTORY_BYTES_MAX
 from .audience import PATTERN
 from .channels import Channels, pushes_of
 from .driver import Driver
-from .outlets import PUSH_WORK, Listener, Outlets
+from .outlets import Listener, Outlets
 
 ITEM_BYTES = 200  # counted for each message and mark, besides its text
 REFRESH_S = 0.25  # between two positions for a subscriber without messages, whose last one would leave the history
 MASTER_PUSH = b">1\r\n+master\r\n"
+_TEST_WORK = 512  # of a message that a subscriber may have missed, and again for each of its patterns
 
 _POSITION = packing(PositionRecord)
 
@@ -150,7 +151,7 @@ class History:
         for item in items or ():
             if not isinstance(item, Mark) and not listener.is_gone:
                 missed += (pushes := pushes_of(listener, globs, *item))
-                self._outlets.work += PUSH_WORK * (1 + len(globs)) + len(pushes)
+                self._outlets.work += _TEST_WORK * (1 + len(globs)) + len(pushes)
                 self._outlets.enforce_limit(listener, len(missed))
                 yield True
         if items is not None:

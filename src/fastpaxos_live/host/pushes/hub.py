@@ -12,7 +12,7 @@ from ...interfaces import Notice
 from ...spec import pushes as spec
 from ...spec.events import EVENT_LOST, EVENT_NEW
 from ...spec.operations import PUBLISH_SHARD
-from .audience import CHANGES, CHANNEL, SHARD, STEP_NAMES, Audience
+from .audience import BEHIND_WORK, CHANGES, CHANNEL, RECEIVER_WORK, SHARD, STEP_NAMES, Audience
 from .channels import SENTINEL_CHANNELS, Channels
 from .driver import Driver
 from .history import History
@@ -25,6 +25,7 @@ if TYPE_CHECKING:
     from ._compiled import CompiledHub
 
 STEP_WORK = 8 << 20  # of one `poll`: about ten milliseconds
+_SHARES = 8  # a delivery does not pause within this part of a step, so the compiled hub can finish each usual one
 _LOSSES = {
     spec.LOST_IN_QUEUE: "messages and events come faster than they can be delivered",
     spec.LOST_ON_THE_WAY: "messages from the master did not arrive",
@@ -173,15 +174,17 @@ class Hub:
     # --- notices
     def poll(self) -> None:
         """Make pushes of some notices. Call this also before a request changes what its connection gets."""
+        self.audience.receiver_work = RECEIVER_WORK
         if self.compiled is None:
             self._step()
-        elif self.compiled.step(STEP_WORK):
+        elif self.compiled.step(STEP_WORK, STEP_WORK // _SHARES):
             return
         self.tracking.evict()
         self.tracking.broadcast()
         self.outlets.flush()
         self._end_gone()
         if self.channels.under_way or self.notices or self.tracking.is_too_large():
+            self.audience.receiver_work = BEHIND_WORK
             self.continue_soon()
 
     def _step(self) -> None:
@@ -192,7 +195,7 @@ class Hub:
         most = outlets.work + patterns.work + STEP_WORK
         while (under_way or notices) and outlets.work + patterns.work < most:
             if under_way:
-                self.channels.proceed()
+                self.channels.proceed(STEP_WORK // _SHARES)
             else:
                 self.take(*notices.popleft())
 

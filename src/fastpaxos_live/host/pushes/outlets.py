@@ -9,7 +9,7 @@ from ...spec.pushes import MARK_CACHING, MARK_LISTENS, SUBSCRIBER_HARD_BYTES, SU
 from .driver import Driver
 
 GATHERED_BYTES_MAX = 64 << 10  # of one connection's pushes that go to the core in one call
-PUSH_WORK = 512  # counted for each push, besides its bytes
+PUSH_WORK = 64  # counted for each push, besides its bytes
 
 
 class BufferLimit(NamedTuple):

@@ -1,7 +1,8 @@
 # patterns.py, for each message.
 
 cdef int64_t LOOKUP_WORK = patterns.LOOKUP_WORK, TEST_WORK = patterns.TEST_WORK
-cdef int64_t COMPARISON_WORK = patterns.COMPARISON_WORK
+cdef int64_t COMPARISON_WORK = patterns.COMPARISON_WORK, WINDOW_WORK = patterns.WINDOW_WORK
+cdef int64_t WINDOWS_MAX = patterns.WINDOWS_MAX, WINDOWS_EACH = patterns.WINDOWS_EACH
 
 
 @cython.final
@@ -24,6 +25,7 @@ cdef list matching(CompiledHub hub, bytes channel, dict wanted, int64_t most, in
     cdef const char *name = channel
     cdef Py_ssize_t size = len(channel), first, last
     cdef dict firsts = hub.pattern_lengths, lasts
+    cdef int64_t windows_left = WINDOWS_MAX
     cdef list found = []
     work[0] += LOOKUP_WORK * len(firsts)
     for first in firsts:
@@ -34,12 +36,35 @@ cdef list matching(CompiledHub hub, bytes channel, dict wanted, int64_t most, in
         work[0] += LOOKUP_WORK * len(lasts)
         for last in lasts:
             group = (<dict>branch.by_suffix).get(name[size - last:size]) if last <= size else None
-            if group is not None and not match_group(<dict>group, channel, wanted, most, work, found):
+            if group is None:
+                continue
+            if not match_all(<dict>group.bare, channel, wanted, most, work, found):
                 return None
+            by_middle = <dict>group.by_middle
+            for middle in middles_in(group, channel, &windows_left, work) if by_middle else ():
+                if not match_all(<dict>by_middle[middle], channel, wanted, most, work, found):
+                    return None
     return found if work[0] < most else None
 
 
-cdef bint match_group(dict group, bytes channel, dict wanted, int64_t most, int64_t *work, list found) except -1:
+cdef dict middles_in(group, bytes channel, int64_t *windows_left, int64_t *work):
+    # Return the middles of a group that `Patterns.candidates` takes for a channel.
+    cdef const char *name = channel
+    cdef dict by_middle = group.by_middle, lengths = group.lengths, found = {}
+    cdef Py_ssize_t size = len(channel), length, at
+    cdef int64_t windows = size * len(lengths)
+    if windows > min(windows_left[0], WINDOWS_EACH * len(by_middle)):
+        return by_middle
+    windows_left[0] -= windows
+    work[0] += WINDOW_WORK * windows
+    for length in lengths:
+        for at in range(size - length + 1):
+            if (part := name[at:at + length]) in by_middle:
+                found[part] = None
+    return found
+
+
+cdef bint match_all(dict group, bytes channel, dict wanted, int64_t most, int64_t *work, list found) except -1:
     cdef bytes text
     for text, pattern in group.items():
         work[0] += LOOKUP_WORK

@@ -1,4 +1,4 @@
-"""The patterns that have subscribers, indexed by their literal beginnings and ends: a message meets few others."""
+"""The patterns that have subscribers, indexed by their literal parts: a message meets few others."""
 
 import re
 from collections import Counter
@@ -7,15 +7,19 @@ from dataclasses import dataclass, field
 
 from ...codec.glob import Glob, pattern_work
 
-LITERAL_BYTES_MAX = 64  # of a beginning or an end in the index
+LITERAL_BYTES_MAX = 64  # of a part in the index
+WINDOWS_MAX = 8192  # parts of one channel that are looked up as middles
+WINDOWS_EACH = 16  # so many of these cost less than the test of a pattern
 
 # In the unit of `work_max`, which is about a nanosecond:
 LOOKUP_WORK = 256  # of one look into the index, or at a pattern in it
+WINDOW_WORK = 64  # of one look for a middle
 TEST_WORK = 1024  # of a pattern that the index does not decide
 COMPARISON_WORK = 128  # more for each comparison of such a test
 READ_WORK = 512  # more for each byte of a pattern when it is first needed
 
 _LITERAL = re.compile(rb"[^*?[\]\\]{0,%d}" % LITERAL_BYTES_MAX)
+_WILD = re.compile(rb"[*?]|\\.?|\[\^?(?:\\.|[^]]-.|[^]])*]?", re.DOTALL)  # an escape or a class, as `Glob` reads them
 
 
 def matches(glob: Glob, size: int, name: bytes) -> bool:
@@ -37,7 +41,12 @@ def _ends(pattern: bytes) -> tuple[bytes, bytes]:
     return _literal(pattern), b"" if may_end_in_class else _literal(pattern[::-1])[::-1]
 
 
-def _count_down(lengths: Counter[int], length: int) -> None:
+def _middles(pattern: bytes) -> list[bytes]:
+    """Return the literal parts between the two ends. Each name that matches has all of them."""
+    return [part[:LITERAL_BYTES_MAX] for part in _WILD.split(pattern)[1:-1] if part]
+
+
+def _count_down(lengths: dict[int, int], length: int) -> None:
     lengths[length] -= 1
     if not lengths[length]:
         del lengths[length]
@@ -54,10 +63,34 @@ class Pattern:
 
 
 @dataclass(slots=True)
+class _Group:
+    """The patterns with one beginning and one end."""
+
+    bare: dict[bytes, Pattern] = field(default_factory=dict)  # those without a middle
+    by_middle: dict[bytes, dict[bytes, Pattern]] = field(default_factory=dict)  # the others, each under one middle
+    lengths: dict[int, int] = field(default_factory=dict)  # how many middles have each
+
+    def add(self, pattern: Pattern) -> None:
+        if not (middles := _middles(pattern.text)):
+            self.bare[pattern.text] = pattern
+            return
+        middle = min(middles, key=lambda each: (len(self.by_middle.get(each, ())), -len(each)))  # the rarest
+        self.lengths[len(middle)] = self.lengths.get(len(middle), 0) + (middle not in self.by_middle)
+        self.by_middle.setdefault(middle, {})[pattern.text] = pattern
+
+    def remove(self, text: bytes) -> None:
+        self.bare.pop(text, None)
+        for middle in _middles(text):
+            if self.by_middle.get(middle, {}).pop(text, None) and not self.by_middle[middle]:
+                del self.by_middle[middle]
+                _count_down(self.lengths, len(middle))
+
+
+@dataclass(slots=True)
 class _Branch:
     """The patterns with one beginning."""
 
-    by_suffix: dict[bytes, dict[bytes, Pattern]] = field(default_factory=dict)
+    by_suffix: dict[bytes, _Group] = field(default_factory=dict)
     lengths: Counter[int] = field(default_factory=Counter)  # of these
 
 
@@ -75,13 +108,13 @@ class Patterns:
             branch = self.by_prefix[prefix] = _Branch()
             self.lengths[len(prefix)] += 1
         branch.lengths[len(suffix)] += suffix not in branch.by_suffix
-        branch.by_suffix.setdefault(suffix, {})[pattern] = Pattern(pattern, pattern == prefix + b"*" + suffix)
+        branch.by_suffix.setdefault(suffix, _Group()).add(Pattern(pattern, pattern == prefix + b"*" + suffix))
 
     def remove(self, pattern: bytes) -> None:
         prefix, suffix = _ends(pattern)
         branch = self.by_prefix[prefix]
-        del branch.by_suffix[suffix][pattern]
-        if not branch.by_suffix[suffix]:
+        (group := branch.by_suffix[suffix]).remove(pattern)
+        if not group.bare and not group.by_middle:
             del branch.by_suffix[suffix]
             _count_down(branch.lengths, len(suffix))
         if not branch.by_suffix:
@@ -89,7 +122,21 @@ class Patterns:
             _count_down(self.lengths, len(prefix))
 
     def candidates(self, channel: bytes) -> Iterator[Iterable[Pattern]]:
-        """Yield the patterns whose two ends fit a channel, in groups. The set may not change meanwhile."""
+        """Yield, in parts, some patterns among which are all that match a channel. The set may not change meanwhile."""
+        size, left = len(channel), WINDOWS_MAX
+        for group in self._groups(channel):
+            yield group.bare.values()
+            middles: Iterable[bytes] = group.by_middle
+            if (windows := size * len(group.lengths)) <= min(left, WINDOWS_EACH * len(group.by_middle)):
+                left -= windows
+                self.work += WINDOW_WORK * windows
+                parts = (channel[at : at + length] for length in group.lengths for at in range(size - length + 1))
+                middles = dict.fromkeys(filter(group.by_middle.__contains__, parts))
+            for middle in middles:
+                yield group.by_middle[middle].values()
+
+    def _groups(self, channel: bytes) -> Iterator[_Group]:
+        # Yields those whose two ends fit.
         size = len(channel)
         self.work += LOOKUP_WORK * len(self.lengths)
         for first in self.lengths:
@@ -97,7 +144,7 @@ class Patterns:
                 self.work += LOOKUP_WORK * len(branch.lengths)
                 for last in branch.lengths:
                     if last <= size and (group := branch.by_suffix.get(channel[size - last :])) is not None:
-                        yield group.values()
+                        yield group
 
     def test(self, pattern: Pattern, channel: bytes) -> bool:
         """Return whether a channel matches one of its candidates."""

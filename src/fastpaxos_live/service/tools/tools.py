@@ -132,10 +132,10 @@ class Tools:
             return
         if name == "exec":
             self._show_scripted(scripted)
-        if not is_refusal(error):
+        if not error or not is_refusal(error):
             source = self._address_of(peer) if peer else self._clients[conn].address
             self.monitors.show(source, database, name, args, conn if in_multi and name not in NEVER_QUEUED else None)
-        if name != "exec":
+        if scripted and name != "exec":
             self._show_scripted(scripted)
 
     def _show_scripted(self, requests: list[Tapped]) -> None:
