@@ -17,11 +17,12 @@ from fastpaxos_live.testing import WAIT_S, wait_until
 pytestmark = pytest.mark.long
 
 
-def parsed(file: Path) -> dict[str, Any]:
-    """Return the services of a Compose file, as Compose itself understands them. It needs no engine for that."""
+def parsed(*files: Path) -> dict[str, Any]:
+    """Return the services of Compose files, as Compose itself understands them. It needs no engine for that."""
     for words in (["docker-compose"], ["docker", "compose"]):
         if shutil.which(words[0]) and not subprocess.run([*words, "version"], capture_output=True).returncode:
-            done = subprocess.run([*words, "-f", file, "--profile", "*", "config", "--format", "json"],
+            named = [word for file in files for word in ("-f", file)]
+            done = subprocess.run([*words, *named, "--profile", "*", "config", "--format", "json"],
                                   capture_output=True, text=True)
             assert (done.returncode, done.stderr) == (0, "")
             return json.loads(done.stdout)["services"]

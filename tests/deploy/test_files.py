@@ -27,7 +27,8 @@ POD = STATEFUL_SET["template"]["spec"]
 @pytest.mark.parametrize(("name", "text"), [
     ("fastpaxos", UNIT), ("fastpaxos@2", TEMPLATE),
     ("fastpaxos-archive", (DEPLOY / "fastpaxos-archive.service").read_text()),
-], ids=["unit", "template", "archive"])
+    ("fastpaxos-proxy", (DEPLOY / "fastpaxos-proxy.service").read_text()),
+], ids=["unit", "template", "archive", "proxy"])
 def test_systemd_finds_nothing_in_the_unit(name: str, text: str, tmp_path: Path) -> None:
     analyze, copy = require_tool("systemd-analyze"), tmp_path / f"{name}.service"
     copy.write_text(text.replace("/usr/local/bin/fastpaxos-live", sys.executable))  # it must exist
