@@ -2,9 +2,10 @@
 
     .venv/bin/python -m tests.kit.planting "NAME OF THE BUG" tests/core/log -x
 
-The bug is in this process only, and never in the compiled core.
+The bug is only in this process and in the proxies that it starts, and never in the compiled core.
 """
 
+import os
 import sys
 from importlib.machinery import ModuleSpec, SourceFileLoader
 from importlib.util import spec_from_file_location
@@ -13,6 +14,7 @@ from types import CodeType
 import pytest
 
 PACKAGE = "fastpaxos_live"
+PLANTED = "FPL_PLANTED"  # the variable with the name of the bug
 
 
 class Planter(SourceFileLoader):
@@ -45,4 +47,5 @@ if __name__ == "__main__":
     if len(sys.argv) < 3:
         sys.exit(__doc__)
     plant(sys.argv[1])
+    os.environ[PLANTED] = sys.argv[1]
     sys.exit(pytest.main(sys.argv[2:]))

@@ -1,11 +1,14 @@
 """A proxy as a process, and a wire to the cell that can be cut at any byte."""
 
+import os
 import signal
 import socket
 import subprocess
 import threading
 from contextlib import contextmanager, suppress
 
+from tests.kit import ROOT
+from tests.kit.planting import PLANTED
 from tests.kit.programs import command
 
 from fastpaxos_live import testing
@@ -17,6 +20,9 @@ def proxy_to(addresses, *options, env=None):
     """Yield the process, which has the attribute `port`. It must end well at SIGTERM."""
     port = free_ports(1)[0]
     words = command("proxy", addresses, "--port", port, *options)
+    if bug := os.environ.get(PLANTED):
+        planting = f"import sys; sys.path.append({str(ROOT)!r}); from tests.kit.planting import plant; plant({bug!r})"
+        words[1:3] = "-c", f"{planting}; from fastpaxos_live.cli import main; main()"
     with subprocess.Popen(words, env=inherited() | (env or {}), stderr=subprocess.PIPE, text=True) as process:
         try:
             process.port = port

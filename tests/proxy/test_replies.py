@@ -21,6 +21,7 @@ STEPS = {
     "an aborted transaction": "MULTI; INCR n; NOTHING; EXEC; MULTI; INCR n; DISCARD",
     "a script": "EVAL \"redis.call('PUBLISH', 'c', 'm') return redis.call('INCR', 'n')\" 0",
     "a script's own error": "EVAL \"redis.call('INCR', 'n') return redis.error_reply('TRYAGAIN mine')\" 0",
+    "no change": "LPOP none; BLPOP none 0.001; EVAL \"return redis.call('GET', 'n')\" 0; BLPOP none 0.001; INCR n",
     "a pop": "RPUSH l x y; BLPOP l 0; LLEN l",
     "state": "SELECT 2; CLIENT SETNAME me; INCR n; CLIENT GETNAME; SELECT 0",
     "streams": "XADD s 1-1 f v; XGROUP CREATE s g 0; XREADGROUP GROUP g c BLOCK 0 STREAMS s >; XREAD STREAMS s 0",
@@ -126,12 +127,69 @@ def test_a_session_that_is_gone_leaves_a_write_in_doubt_and_never_doubles_it(alo
     with Connection(port) as connection, Connection(alone.ports[1]) as monitor, Connection(alone.ports[1]) as direct:
         connection.ask(b"DEL", b"gone")
         monitor.ask(b"MONITOR")
-        connection.send(request(b"BLPOP", b"gone", b"0"))
+        connection.send(request(b"BLPOP", b"gone", b"20"))
         session = next(line for line in iter(monitor.reply, None) if b"BLPOP" in line).split(b'"')[3]
         assert direct.ask(b"FPL.SESSION", b"CLOSE", session) == b":1\r\n"
         direct.ask(b"CLIENT", b"KILL", b"TYPE", b"normal")
         assert connection.reply().startswith(b"-UNKNOWN ")
         assert connection.ask(b"RPUSH", b"gone", b"x") == b":1\r\n"
+
+
+def next_shown(monitor, word):
+    """Return the address and the words of the next request that has this word."""
+    head, *parts = next(line for line in iter(monitor.reply, None) if b'"%b"' % word in line).split(b'"')
+    return head.split()[2].rstrip(b"]"), parts[::2]
+
+
+def test_after_a_cut_a_wait_has_only_the_rest_of_its_time(alone, proxy):
+    with Connection(proxy.port) as connection, Connection(alone.ports[1]) as monitor:
+        monitor.ask(b"MONITOR")
+        connection.send(request(b"BLPOP", b"rest", b"100"))
+        address, first = next_shown(monitor, b"BLPOP")
+        alone.client(1).brpop("none", 0.02)
+        alone.client(1).client_kill(address.decode())
+        assert float(next_shown(monitor, b"BLPOP")[1][-1]) < float(first[-1]) - 0.01
+
+
+def test_no_user_gets_a_session_of_another(alone, proxy):
+    """Whoever knows a session's id can ask for its last reply."""
+    sessions = set()
+    with Connection(alone.ports[1]) as monitor:
+        monitor.ask(b"MONITOR")
+        for user in b"one", b"two":
+            alone.client(1).execute_command("ACL", "SETUSER", user, "on", ">x", "~*", "&*", "+@all")
+            with Connection(proxy.port) as connection:
+                connection.ask(b"AUTH", user, b"x")
+                connection.ask(b"GETSET", b"secret", user)
+            sessions.add(next_shown(monitor, b"GETSET")[1][1])
+    assert len(sessions) == 2
+
+
+@pytest.mark.parametrize("rule", ["-fpl.multiop", "-multi", "-exec", "-@transaction", "-incr", "-fpl.session"])
+def test_a_transaction_needs_the_rights_of_a_direct_connection(alone, proxy, rule):
+    """The rule comes while the user is connected, and has made a transaction."""
+    admin, requests = alone.client(1), words_of("MULTI; INCR n; EXEC; INCR n; MULTI; SET a b; GET n; EXEC; MGET n a")
+    found = []
+    for port in alone.ports[1], proxy.port:
+        admin.execute_command("ACL", "SETUSER", "ruled", "reset", "on", ">x", "~*", "+@all")
+        admin.delete("n", "a")
+        with Connection(port) as connection:
+            connection.ask(b"AUTH", b"ruled", b"x")
+            for change in "on", rule:
+                admin.execute_command("ACL", "SETUSER", "ruled", change)
+                connection.send(b"".join(request(*words) for words in requests))
+                found.append([connection.reply() for _ in requests])
+    assert found[2:] == found[:2]
+
+
+def test_requests_that_change_nothing_take_no_entry(alone, proxy):
+    requests = words_of("LPOP none; BLPOP none 0.001; SET lock 2 NX; EVAL \"return redis.call('GET', 'lock')\" 0")
+    with Connection(proxy.port) as connection:
+        connection.ask(b"SET", b"lock", b"1")
+        first, before = [connection.ask(*words) for words in requests], alone.info(1)["instance_applied"]
+        assert first == [b"$-1\r\n", b"*-1\r\n", b"$-1\r\n", b"$1\r\n1\r\n"]
+        assert [connection.ask(*words) for words in requests * 25] == first * 25
+    assert alone.info(1)["instance_applied"] < before + 20  # the log time has entries of its own
 
 
 def everything(port, data):
@@ -227,7 +285,7 @@ def test_no_cache_stays_stale(alone, wired):
         connection.send(b"".join(request(*words) for words in words_of("SET d 1; GET c; SET d 2")))
         while connection.reply() != b"$1\r\n1\r\n":
             pass
-        assert [connection.reply(), connection.reply()] == [b"+OK\r\n", b">2\r\n$10\r\ninvalidate\r\n_\r\n"]
+        assert [connection.reply(), connection.ask(b"PING")] == [b"+OK\r\n", b">2\r\n$10\r\ninvalidate\r\n_\r\n"]
 
 
 def test_clients_that_leave_within_a_transaction_leave_their_sessions(alone, proxy):

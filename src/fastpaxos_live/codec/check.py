@@ -18,6 +18,7 @@ from ..spec.operations import (
     NO_ITEMS,
     PARTS,
     PARTS_COUNT_BITS,
+    SESSION_ONCE,
     SESSION_RESP3,
     SEVERAL_ITEMS,
     TESTS,
@@ -102,7 +103,7 @@ def _multiop_is_sound(op: Operation, checks: Checks) -> bool:
 def _session_is_sound(op: Operation, checks: Checks) -> bool:
     [(_, write)] = op.items
     size = sound_size(write, 0, IN_SESSION, checks)
-    return op.flags <= SESSION_RESP3 and op.arg > 0 and 0 < size == len(write) and is_repeatable(write)
+    return op.flags <= SESSION_RESP3 | SESSION_ONCE and op.arg > 0 and 0 < size == len(write) and is_repeatable(write)
 
 
 def is_repeatable(operation: bytes) -> bool:

@@ -4,7 +4,7 @@ from collections.abc import Iterator
 from typing import NamedTuple
 
 from ..spec.formats import ITEM_BYTES, OP_BYTES, ItemHead, OperationHead, packing
-from ..spec.levels import LEVEL_MANY_PARTS
+from ..spec.levels import LEVEL_MANY_PARTS, LEVEL_SETTLING
 from ..spec.operations import (
     CONTAINERS,
     FLAG_ABSOLUTE,
@@ -22,6 +22,7 @@ from ..spec.operations import (
     PARTS_COUNT_BITS,
     PARTS_MAX,
     READS,
+    SESSION_ONCE,
     SHOWS_IDLE,
     TEST_EPOCH,
     WORDS,
@@ -177,7 +178,13 @@ def op_has(operation: bytes, opcodes: set[int]) -> bool:
 def op_level(data: bytes | memoryview, at: int = 0) -> int:
     """Return the level that the operation at `at` needs, with its parts."""
     levels = [LEVELS[op_code(part, 0)] for part in op_parts(data, at)]
-    return max([LEVEL_MANY_PARTS if len(levels) > PARTS_MAX else 1, *levels])
+    least = LEVEL_SETTLING if is_sent_once(data, at) else 1
+    return max([LEVEL_MANY_PARTS if len(levels) > PARTS_MAX else 1, least, *levels])
+
+
+def is_sent_once(data: bytes | memoryview, at: int = 0) -> bool:
+    """Return whether this is the request of a session, and its client sends no second copy."""
+    return op_code(data, at) == OP_SESSION and data[at + 17] & SESSION_ONCE > 0
 
 
 def is_read(opcode: int) -> bool:

@@ -17,6 +17,11 @@ cdef struct Request:   # one that is not answered yet
     uint32_t count     # of its words
     int kind
 
+cdef struct Recent:    # the name of the last request: a pipeline often repeats it
+    uint64_t end       # the 8 bytes with which it ends
+    size_t size
+    const Named *found
+
 cdef Named named[NAMES]
 
 
@@ -25,6 +30,17 @@ cdef inline Named *place_of(const RespName *name) noexcept nogil:
     while named[at % NAMES].name.head and not resp_same(&named[at % NAMES].name, name):
         at += 1
     return &named[at % NAMES]
+
+
+cdef inline int kind_of(const RespParser *p, const char *data, Recent *recent) noexcept nogil:
+    cdef const char *text = resp_arg(p, data, 0)
+    cdef size_t size = p.args[0].size
+    cdef uint64_t end = xx_u64(text + size - 8) if p.base == NULL and size <= 8 else 0   # 8 bytes precede it then
+    cdef RespName name
+    if not end or end != recent.end or size != recent.size:
+        resp_name(text, size, &name)
+        recent[0] = Recent(end, size, place_of(&name))
+    return recent.found.kind if recent.found.name.head and (recent.found.kind <= WRITE or p.argc == 1) else RARE
 
 
 cdef int learn_kinds() except -1:
@@ -61,6 +77,7 @@ cdef class Link:
     cdef readonly size_t buffered
     cdef public size_t kept_bytes
     cdef bint is_held, is_running, is_stalled, is_broken
+    cdef bint has_transaction   # among the requests of a step that writes
     cdef RespParser parser
     cdef Buf requests, texts   # of Request, and their bytes
 
@@ -98,6 +115,7 @@ cdef class Link:
         # Return False if Python must go on.
         cdef End server = self.server
         cdef size_t size
+        cdef uint32_t count
         if server is None:
             return not self.count() and not self.client.has_ended and not self.is_eager
         if self.is_raw:
@@ -105,7 +123,8 @@ cdef class Link:
         while size := self.reply_size():
             if not self.step or not (is_plain_reply(server.first(), size) and self.is_outcome(server.first())):
                 return False
-            self.complete(server.first(), size)
+            count = self.step if self.is_writing else self.count_reads(&size)
+            self.complete(server.first(), size, count)
             server.drop(size)
         self.parse()
         if server.has_ended:
@@ -130,7 +149,7 @@ cdef class Link:
         # Many clients write a whole pipeline before they read a reply, and would wait forever if nobody took it.
         if end is self.server:
             return not self.client.is_congested()
-        return self.client.is_congested() or not self.is_ahead() or buf_size(&end.input) < STEP_BYTES
+        return self.client.is_congested() or not self.is_ahead(0) or buf_size(&end.input) < STEP_BYTES
 
     cdef int account(self) except -1:
         cdef size_t size = trimmed(&self.client.input) + trimmed(&self.client.output) + trimmed(&self.texts)
@@ -151,35 +170,45 @@ cdef class Link:
     cdef inline const Request *request(self, uint32_t index) noexcept:
         return <const Request *>(self.requests.data + self.requests.start) + index
 
-    cdef inline bint is_ahead(self) noexcept:
-        return self.count() >= STEP_REQUESTS or buf_size(&self.texts) >= STEP_BYTES
+    cdef inline bint is_ahead(self, size_t more) noexcept:
+        return self.count() >= STEP_REQUESTS or buf_size(&self.texts) + more >= STEP_BYTES
 
     cdef void parse(self) noexcept:
         cdef End client = self.client
         cdef RespParser *p = &self.parser
+        cdef Recent recent = Recent(0, 0, NULL)
+        cdef const char *data
+        cdef size_t exact = 0   # bytes of the input that go to `texts` as they are, in one copy
         cdef Request one
-        cdef RespName name
-        cdef const Named *found
         cdef int state = RESP_REQUEST
-        while state != RESP_MORE and buf_size(&client.input) and not self.is_broken and not self.is_ahead():
-            state = resp_next(p, client.first(), buf_size(&client.input))
-            one = Request(buf_size(&self.texts), 0, BROKEN if state == RESP_BROKEN else TOO_LARGE)
+        while state != RESP_MORE and exact < buf_size(&client.input) and not (self.is_broken or self.is_ahead(exact)):
+            data = client.first() + exact
+            state = resp_next(p, data, buf_size(&client.input) - exact)
+            one = Request(0, 0, BROKEN if state == RESP_BROKEN else TOO_LARGE)
             if state == RESP_REQUEST:
-                resp_name(resp_arg(p, client.first(), 0), p.args[0].size, &name)
-                found, one.count = place_of(&name), p.argc
-                one.kind = found.kind if found.name.head and (found.kind <= WRITE or p.argc == 1) else RARE
-                add_request(&self.texts, p, client.first())
-            self.is_broken = state == RESP_BROKEN
-            client.drop(buf_size(&client.input) if self.is_broken else p.consumed)
+                one.count, one.kind = p.argc, kind_of(p, data, &recent)
+            if state == RESP_REQUEST and is_exact(p, data):
+                one.size = p.consumed
+                exact += p.consumed
+            else:
+                buf_add(&self.texts, client.first(), exact)
+                one.size = add_request(&self.texts, p, data) if state == RESP_REQUEST else 0
+                self.is_broken = state == RESP_BROKEN
+                client.drop(buf_size(&client.input) if self.is_broken else exact + p.consumed)
+                exact = 0
             if state != RESP_MORE:
-                one.size = buf_size(&self.texts) - one.size
                 buf_add(&self.requests, &one, sizeof(one))
+        if exact:
+            buf_add(&self.texts, client.first(), exact)
+            client.drop(exact)
 
     cdef inline void forget(self, uint32_t count) noexcept:
         # Drop the first requests, which have their replies.
+        cdef size_t size = 0
         cdef uint32_t i
         for i in range(count):
-            buf_take(&self.texts, self.request(i).size)
+            size += self.request(i).size
+        buf_take(&self.texts, size)
         buf_take(&self.requests, count * sizeof(Request))
         buf_rest(&self.texts, EMPTY_BYTES)
         self.answered += count
@@ -232,25 +261,27 @@ cdef class Link:
         cdef Buf *out = &self.server.output
         cdef const char *text = self.texts.data + self.texts.start
         cdef const Request *one
-        cdef uint64_t words = 3 + (self.step > 1)
+        cdef bint is_group = self.step > 1
+        cdef uint64_t words = 3 + is_group
         cdef uint32_t i
+        self.has_transaction = False
         for i in range(self.step):
             one = self.request(i)
-            words += (one.count + 2 * (self.step > 1)) * (one.kind <= WRITE)
-        reply_array(out, words)
+            words += (one.count + 2 * is_group) * (one.kind <= WRITE)
+            self.has_transaction |= one.kind > WRITE
+        reply_array(out, words + 6 * self.has_transaction)
         reply_text(out, b"$11\r\nFPL.SESSION\r\n")
         reply_bulk(out, self.session.id, len(self.session.id))
-        add_number(out, self.session.number)
-        if self.step > 1:
+        add_number(out, b"+", self.session.number)   # no second copy follows
+        if is_group:
             reply_text(out, b"$11\r\nFPL.MULTIOP\r\n")
         for i in range(self.step):
             one = self.request(i)
             if one.kind <= WRITE:
-                if self.step > 1:
-                    reply_text(out, b"$4\r\nTHEN\r\n")
-                    add_number(out, one.count)
-                buf_add(out, text + line_size(text, one.size), one.size - line_size(text, one.size))
+                add_part(out, text, one, is_group)
             text += one.size
+        if self.has_transaction:   # the master must check the rights to the requests that were left out
+            reply_text(out, b"$5\r\nNEEDS\r\n$1\r\n1\r\n$5\r\nMULTI\r\n$5\r\nNEEDS\r\n$1\r\n1\r\n$4\r\nEXEC\r\n")
 
     # --- replies
     cdef size_t reply_size(self) except? 0:
@@ -273,10 +304,22 @@ cdef class Link:
             server.drop(size)
         return size
 
-    cdef int complete(self, const char *reply, size_t size) except -1:
-        # Take the outcome of a step that writes, or of the first request of another one.
-        cdef uint32_t count = self.step if self.is_writing else 1
-        if count > 1:
+    cdef uint32_t count_reads(self, size_t *size) noexcept:
+        # Extend the size of the first reply by the plain ones behind it, and return the number of all.
+        cdef const char *data = self.server.first()
+        cdef size_t end = buf_size(&self.server.input), at = size[0], more
+        cdef uint32_t count = 1
+        while count < self.step and at < end and data[at] != c'>':
+            more = whole_size(data + at, end - at)
+            if not more or not is_plain_reply(data + at, more):
+                break
+            at, count = at + more, count + 1
+        size[0] = at
+        return count
+
+    cdef int complete(self, const char *reply, size_t size, uint32_t count) except -1:
+        # Take the outcome of a step that writes, or the replies to the first requests of another one.
+        if self.is_writing and count > 1:
             self.reply_to_group(reply, size)
         elif not self.is_muted:
             self.client.add(reply, size)
@@ -298,6 +341,8 @@ cdef class Link:
             return 0
         for _ in range(0 if is_error else 3):
             reply += line_size(reply, end - reply)
+        if not is_error and not self.has_transaction:
+            return self.client.add(reply, end - reply)
         while i < self.step:
             queued = 1
             if self.request(i).kind == MULTI:
@@ -334,7 +379,7 @@ cdef class Link:
         return self.server.take() if self.reply_size() else None
 
     def finish(self, bytes reply not None):
-        self.complete(reply, len(reply))
+        self.complete(reply, len(reply), self.step if self.is_writing else 1)
 
     def abandon(self):
         self.step, self.session = 0, None
@@ -386,23 +431,44 @@ cdef class Link:
         self.buffered, self.client.link = 0, None
 
 
-cdef inline void add_request(Buf *out, const RespParser *p, const char *data) noexcept nogil:
+cdef inline bint is_exact(const RespParser *p, const char *data) noexcept nogil:
     # As Redis does, the parser takes any two bytes for the end of a line. The relay's own scans need the real ones.
     cdef const char *word
     cdef uint32_t i
-    cdef bint is_exact = p.base == NULL and p.argc < 10 and data[0] == c'*' and data[1] == c'0' + p.argc
-    is_exact = is_exact and begins(data + 2, 3, b"\r\n$")
-    for i in range(p.argc if is_exact else 0):
-        word = resp_arg(p, data, i)
-        is_exact &= (word - 1)[0] == c'\n' and begins(word + p.args[i].size, 2, b"\r\n")
-    if is_exact:
-        buf_add(out, data, p.consumed)
-        return
+    if p.base != NULL or p.argc >= 10 or data[0] != c'*' or data[1] != c'0' + p.argc or memcmp(data + 2, b"\r\n$", 3):
+        return False
+    for i in range(p.argc):
+        word = data + p.args[i].offset
+        if (word - 1)[0] != c'\n' or memcmp(word + p.args[i].size, b"\r\n", 2):
+            return False
+    return True
+
+
+cdef size_t add_request(Buf *out, const RespParser *p, const char *data) noexcept nogil:
+    # Return its size.
+    cdef size_t before = buf_size(out)
+    cdef uint32_t i
     reply_array(out, p.argc)
     for i in range(p.argc):
         reply_bulk(out, resp_arg(p, data, i), p.args[i].size)
+    return buf_size(out) - before
 
 
-cdef inline void add_number(Buf *out, uint64_t number) noexcept nogil:
-    cdef char digits[24]
-    reply_bulk(out, digits, integer_format(<int64_t>number, digits))
+cdef inline void add_part(Buf *out, const char *text, const Request *one, bint in_group) noexcept nogil:
+    # Add the words of a request to those of its session.
+    cdef size_t head = line_size(text, one.size)
+    if in_group and one.count < 10:
+        reply_text(out, b"$4\r\nTHEN\r\n$1\r\n0\r\n")
+        out.data[out.end - 3] += one.count
+    elif in_group:
+        reply_text(out, b"$4\r\nTHEN\r\n")
+        add_number(out, b"", one.count)
+    buf_reserve(out, one.size)
+    bytes_copy(out.data + out.end, text + head, one.size - head)
+    out.end += one.size - head
+
+
+cdef inline void add_number(Buf *out, const char *sign, uint64_t number) noexcept nogil:
+    cdef char digits[25]
+    digits[0] = sign[0]
+    reply_bulk(out, digits, strlen(sign) + integer_format(<int64_t>number, digits + strlen(sign)))

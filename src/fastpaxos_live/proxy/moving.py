@@ -228,10 +228,11 @@ class Moving(Link):
     async def attempt(self, session: Session, words: Words, is_blocking: bool = False) -> bytes | None:
         """Send a request in a session, on the present connection. Return its outcome, or None if it was not done."""
         session.number += 1
-        self.send([b"FPL.SESSION", session.id, b"%d" % session.number, *words])
+        sign = b"" if words[0].lower() == b"exec" else b"+"  # no second copy follows, so it may need no log entry
+        self.send([b"FPL.SESSION", session.id, b"%b%d" % (sign, session.number), *words])
         reply = await self.reply(is_blocking)
         if reply is None and is_blocking and self.client.has_ended:
-            self.give_back(session)  # its next number keeps this pop from taking anything
+            self.give_back(session)  # its next record keeps this pop from taking anything
             raise Gone
         return await self.outcome(session, reply)
 

@@ -13,7 +13,9 @@ from .master import Master
 from .moving import Shared
 
 TICK_S = 0.25
-IDLE_TICKS = 1200  # after which a session is not used any more: five minutes. The cell lets it expire
+# After three idle minutes a session is not used any more, and the cell lets it expire. With SESSION_FRESH_MS before
+# that and a wait of BLOCK_S after it, a minute of SESSION_MS is left for settling.
+IDLE_TICKS = 720
 UNSURE_S = 2.0  # without a word from the master, after which the caches of clients are emptied
 COPIES = 3  # of a request in the buffers
 

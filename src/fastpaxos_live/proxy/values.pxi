@@ -5,7 +5,7 @@ cdef struct Scan:
     int64_t left   # elements that the value still lacks; 0: none has begun
 
 
-cdef size_t value_size(Scan *scan, const char *data, size_t size) noexcept nogil:
+cdef inline size_t value_size(Scan *scan, const char *data, size_t size) noexcept nogil:
     # Return the size of the first value, or 0 if it is incomplete: the next call goes on where this one has stopped.
     cdef const char *line
     cdef const char *end

@@ -123,6 +123,7 @@ class Workspace(Protocol):
     is_long: bool  # it runs in a long step
     may_be_long: bool  # it can get a long step
     may_undo: bool  # a limit has refused a command of the last script, or that has called FPL.FOLLOW
+    may_skip_record: bool  # the request is one of a session, which need not keep its reply unless it writes
 
     def begin(self, read_only: bool, may_exceed_memory: bool) -> None:
         """See `View`."""

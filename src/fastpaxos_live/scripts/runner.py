@@ -246,6 +246,8 @@ class Runner:
         reply = self._atomically(self.part, inner) if is_new else b""
         if is_new and (reply == _NEEDS_LONG_STEP or reply.startswith(_NO_MEMORY) and not workspace.has_written()):
             return reply  # these run again with the same number, which a kept error would answer
+        if is_new and workspace.may_skip_record and not workspace.has_written():
+            return reply
         kept = reply if len(reply) <= SESSION_REPLY_BYTES_MAX else ERR_NOT_KEPT
         record = op_encode(spec.OP_SESSION, flags, number, [(id, op_encode(spec.OP_REPLY, 0, 0, [(b"", kept)]))])
         answer = workspace.record(record)

@@ -176,6 +176,7 @@ SESSION_REPLY_BYTES_MAX = 64 << 10  # the longest reply that is kept for a repet
 LONG_REPLIES_BYTES_MAX = 32 << 20  # of the last longer ones, which a replica keeps outside of the state
 LONG_REPLY_MS = 60_000  # for at least this long, if there is room
 SESSION_MS = 600_000  # a session's time to live after a request: no client retries for that long
+SESSION_FRESH_MS = 60_000  # after a logged request of a session, in which those with SESSION_ONCE may skip the log
 SESSION_ID_BYTES_MAX = 48  # at least two numbers and a dash; with a longer one, a request might exceed a frame
 ENTRY_HEAD = 20  # bytes of an entry besides its key and value. Both cores count the memory of the compiled one
 ENTRY_FIELD = 8  # more for a deadline, and twice that for a long key. So small entries have no field that few need

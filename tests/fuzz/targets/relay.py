@@ -55,22 +55,31 @@ class Relayed(Target):
         return [
             group + b"\xff" + parcel + b"*2\r\n*0\r\n*3\r\n+OK\r\n$1\r\nb\r\n:1\r\n",
             b"GET a\r\nPING\r\n\xff_\r\n+PONG\r\n",
+            request(b"GET", b"a") * 4 + b"\xff$1\r\na\r\n-ERR no\r\n-TRYAGAIN x\r\n%1\r\n:1\r\n*1\r\n$-1\r\n",
+            request(b"INCR", b"n") * 2 + request(b"DEL", *[b"k"] * 10) + b"\xff*2\r\n*0\r\n*3\r\n:1\r\n:2\r\n:0\r\n",
         ]
 
     def check(self, data):
         asked, _, answered = data.partition(b"\xff")
         link = link_with(asked, 1 + len(data) % 40)
         assert link.peek(1000) == parsed(asked, VALUE_BYTES_MAX)[0][:1000]
+        for at, words in enumerate(link.peek(1000)):
+            kind = kinds.OF_RELAY.get(words[0].lower(), kinds.RARE) if words else link.kind(at)
+            assert link.kind(at) == (kinds.RARE if kind > kinds.WRITE and len(words) > 1 else kind)
         link.attach(server := End(link.relay))
-        for at in range(0, len(answered) + 1, 7):
+        only_reads = all(link.kind(at) == kinds.READ for at in range(len(link.peek(1000))))
+        size, is_unchanged = 1 + len(data) % 61, only_reads and b">" not in answered
+        for at in range(0, len(answered) + 1, size):
             link.needs_python = False
             link.release()
-            server.feed(answered[at : at + 7])
+            server.feed(answered[at : at + size])
             if link.needs_python and link.step and (reply := link.take_reply()) is not None:
                 elements(reply)
                 link.finish(reply)
             elif link.needs_python and not link.step and link.kind() not in (None, kinds.BROKEN):
                 link.answer(b"+OK\r\n")
+                is_unchanged = False
+        assert not is_unchanged or answered.startswith(link.client.drain())
         sent, is_left = parsed(server.drain(), 1 << 20)
         assert all(sent) and not is_left
         link.drop_requests()

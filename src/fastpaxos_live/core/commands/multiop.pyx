@@ -1,7 +1,8 @@
 # Transactions: FPL.MULTIOP (PML 5.6) and its tests, versions and epochs. MULTI and EXEC become a MultiOp, too.
 #
 # The syntax is [IF test]... [THEN count command...]... [ELSE count command...]..., where `count` is the number of
-# words of the command that follows, its name included.
+# words of the command that follows, its name included. A last NEEDS 1 MULTI or NEEDS 1 EXEC executes nothing: the
+# check of rights takes it for one more command.
 
 cdef const char *RESP_LISTS[3]
 RESP_LISTS[0], RESP_LISTS[1], RESP_LISTS[2] = b"IF", b"THEN", b"ELSE"
@@ -36,6 +37,8 @@ cdef int resp_multiop(const RespRequest *q, const RespCommand *row) noexcept nog
             size = buf_size(q.op) - before
             if made != RESP_REPLY and (parts > PARTS_MAX or size > most):
                 made = resp_error(&inner, REPLY_ERR_PARTS)
+    while made != RESP_REPLY and at + 2 < q.argc and resp_is_need(q, at):
+        at += 3
     if made != RESP_REPLY and at < q.argc:
         made = resp_error(&inner, REPLY_ERR_SYNTAX)
     if made == RESP_REPLY:
@@ -46,6 +49,15 @@ cdef int resp_multiop(const RespRequest *q, const RespCommand *row) noexcept nog
         db_op_multiop(q.op.data + q.op.start + before, <uint32_t>size, counts, kind == RESP_WRITE, 0)
     buf_free(&said)
     return RESP_REPLY if kind == RESP_REPLY else RESP_NEWER   # its parts decide
+
+
+cdef bint resp_is_need(const RespRequest *q, uint32_t at) noexcept nogil:
+    cdef RespName word, name
+    resp_option(q, at, &word)
+    resp_name(resp_text(q, at + 2), resp_size(q, at + 2), &name)
+    if not resp_is(&word, b"NEEDS") or resp_size(q, at + 1) != 1 or resp_text(q, at + 1)[0] != c'1':
+        return False
+    return resp_is(&name, b"MULTI") or resp_is(&name, b"EXEC")
 
 
 cdef int resp_part(const RespRequest *q, uint32_t *at) noexcept nogil:

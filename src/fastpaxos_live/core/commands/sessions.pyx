@@ -6,13 +6,14 @@
 # time.
 
 cdef int resp_session(const RespRequest *q, const RespCommand *row) noexcept nogil:
-    # Encode `OPEN`, `CLOSE session`, `SETTLE session number token`, or `session number command...`.
+    # Encode `OPEN`, `CLOSE session`, `SETTLE session number token`, or `session [+]number command...`.
     cdef size_t before = buf_size(q.op)
     cdef RespParser words = q.parser[0]
     cdef RespName name
     cdef int64_t number = 0
     cdef uint16_t command
     cdef uint32_t id
+    cdef bint is_once
     cdef const char *inner
     cdef int kind = RESP_CALL
     resp_option(q, 1, &name)
@@ -23,7 +24,8 @@ cdef int resp_session(const RespRequest *q, const RespCommand *row) noexcept nog
     if q.argc < 4:
         return resp_error(q, REPLY_ERR_SYNTAX)
     id = 2 if q.argc == 5 and resp_is(&name, b"SETTLE") else 1
-    if not resp_integer(q, id + 1, &number) or number <= 0:
+    is_once = id == 1 and resp_size(q, 2) > 0 and resp_text(q, 2)[0] == c'+'
+    if not integer_parse(resp_text(q, id + 1) + is_once, resp_size(q, id + 1) - is_once, &number) or number <= 0:
         return resp_error(q, b"the number of a request must be an integer above 0")
     if resp_size(q, id) > SESSION_ID_BYTES_MAX:   # no session has such an id
         return resp_error(q, REPLY_ERR_NO_SESSION)
@@ -34,8 +36,8 @@ cdef int resp_session(const RespRequest *q, const RespCommand *row) noexcept nog
     resp_word(q, 3, &name)
     if not resp_is_long(&name, b"FPL.SESSION"):
         kind = resp_encode(&words, q.data, q.resp, q.database, q.op, q.reply, &command)
-    if kind == RESP_REPLY or (kind == RESP_EXEC and q.argc == 4):   # replica/transaction.pyx encloses a transaction
-        return kind
+    if kind == RESP_REPLY or (kind == RESP_EXEC and q.argc == 4 and not is_once):
+        return kind   # replica/transaction.pyx encloses a transaction
     if kind > RESP_REPLY:
         q.op.end = q.op.start + before
         return resp_error(q, b"this command is not allowed in FPL.SESSION")
@@ -44,7 +46,7 @@ cdef int resp_session(const RespRequest *q, const RespCommand *row) noexcept nog
         q.op.end = q.op.start + before
         return resp_error(q, b"reads of idle times are not allowed in a write of FPL.SESSION that may block")
     if db_needs_session(inner):
-        db_enclose(q.op, before, resp_text(q, 1), resp_size(q, 1), number, q.resp)
+        db_enclose(q.op, before, resp_text(q, 1), resp_size(q, 1), number, q.resp, is_once)
     return RESP_NEWER   # the operation in it decides
 
 
@@ -59,7 +61,7 @@ cdef int resp_settle(const RespRequest *q, int64_t number) noexcept nogil:
             return resp_error(q, REPLY_ERR_SYNTAX)
     size = snprintf(reply, sizeof(reply), b"%s%.*s\r\n", REPLY_ERR_SETTLED, <int>size, token)
     db_op_add(q.op, OP_REPLY, 0, 0, b"", 0, reply, <uint32_t>size)
-    db_enclose(q.op, before, resp_text(q, 2), resp_size(q, 2), number, q.resp)
+    db_enclose(q.op, before, resp_text(q, 2), resp_size(q, 2), number, q.resp, False)
     return RESP_NEWER
 
 
@@ -68,7 +70,9 @@ cdef inline bint db_needs_session(const char *op) noexcept nogil:
     return not READS[db_op_code(op)] or db_op_has(op, PUBLISHES)
 
 
-cdef void db_enclose(Buf *op, size_t before, const char *id, uint32_t size, int64_t number, int resp) noexcept nogil:
+cdef void db_enclose(
+    Buf *op, size_t before, const char *id, uint32_t size, int64_t number, int resp, bint is_once
+) noexcept nogil:
     # Make the operation after the first `before` bytes the request of a session. What follows it stays behind it.
     cdef uint32_t inner = db_op_size(op.data + op.start + before), head = OP_BYTES + ITEM_BYTES + size
     cdef char *at
@@ -76,7 +80,7 @@ cdef void db_enclose(Buf *op, size_t before, const char *id, uint32_t size, int6
     at = op.data + op.start + before
     memmove(at + head, at, buf_size(op) - before)
     op.end += head
-    db_op_header(at, head + inner, 1, number, OP_SESSION, SESSION_RESP3 if resp == 3 else 0)
+    db_op_header(at, head + inner, 1, number, OP_SESSION, SESSION_RESP3 * (resp == 3) | SESSION_ONCE * is_once)
     memcpy(at + OP_BYTES, &size, 4)
     memcpy(at + OP_BYTES + 4, &inner, 4)
     memcpy(at + OP_BYTES + ITEM_BYTES, id, size)
@@ -157,6 +161,21 @@ cdef bint db_is_settled(Databases *all, const char *op) noexcept nogil:
     db_verify_long(all.of[SESSIONS_AT], entry)
     memcpy(&last, db_value(entry), SESSION_BYTES)
     return <uint64_t>db_op_arg(op) <= last.number
+
+
+cdef inline const char *db_unrecorded(Databases *all, const char *op) noexcept nogil:
+    # Return the operation in a session's request if no record is needed while it changes nothing; else `op`. No second
+    # copy asks for its reply, and SETTLE rightly says that it has done nothing.
+    return db_inner(op) if db_is_sent_once(op) and not db_is_settled(all, op) and db_is_fresh(all, op) else op
+
+
+cdef bint db_is_fresh(Databases *all, const char *op) noexcept nogil:
+    # Only a record extends the life of a session, so there is one from time to time.
+    cdef const Entry *session
+    cdef Item request
+    db_item(op + OP_BYTES, &request)
+    session = db_entry(all.of[SESSIONS_AT], request.key, request.key_size)
+    return db_deadline_of(session) + SESSION_FRESH_MS > all.shared.time_ms + SESSION_MS
 
 
 cdef bint db_answered(DbCall *call, const Item *request, const SessionRecord *new) noexcept nogil:

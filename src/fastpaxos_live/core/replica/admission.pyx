@@ -191,8 +191,9 @@ cdef bint admit_write(ReplicaState *replica, Client *c) noexcept nogil:
     verdict = judge_write(replica, c, &bounds)
     if db_unlikely(verdict != WRITE_ADMITTED):
         return defer_write(replica, c, verdict)
-    if db_unlikely(not replica.open.count) and db_may_be_futile(request_op(c)) and futile_answer(replica, c):
-        return True
+    if db_unlikely(not replica.open.count) and db_may_be_futile(db_request(request_op(c))):
+        if futile_answer(replica, c):
+            return True
     batch_append(replica, c, &bounds)
     return True
 

@@ -88,7 +88,7 @@ cdef bint blocking_step(ReplicaState *replica, Client *c, Waiter *w) noexcept no
             return replica_refuse(replica, c, request_op(c))
     if w.ending and c.sending == SENDING_HELD:
         return False   # a null says that its try was right to find nothing
-    if w.ending == UNBLOCK_ERROR or (w.ending and db_op_code(request_op(c)) != OP_SESSION):
+    if w.ending == UNBLOCK_ERROR or (w.ending and db_op_code(db_unrecorded(&replica.dbs, request_op(c))) != OP_SESSION):
         if w.ending == UNBLOCK_ERROR:
             reply_text(client_begin_reply(c), REPLY_ERR_UNBLOCKED)
         else:

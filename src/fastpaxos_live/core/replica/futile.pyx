@@ -2,11 +2,11 @@
 
 cdef bint futile_answer(ReplicaState *replica, Client *c) noexcept nogil:
     # Answer an admitted write as a read, if no write is under way and it has no effect. Return whether that is done.
-    cdef const char *op = request_op(c)
+    cdef const char *op = db_unrecorded(&replica.dbs, request_op(c))
     cdef Buf *output
     cdef size_t before
-    debug_expect(db_may_be_futile(op) and not replica.open.count, b"a futile write must overtake none in the batch")
-    if not futile_is_alone(replica, c) or not futile_is_quick(replica, c):
+    debug_expect(not replica.open.count, b"a futile write must overtake none in the batch")
+    if db_op_code(op) == OP_SESSION or not futile_is_alone(replica, c) or not futile_is_quick(replica, c):
         return False
     if replica.dbs.shared.is_time_held or clustering_refusal(replica, op, NULL) != NULL:
         return False

@@ -13,6 +13,7 @@ cdef uint64_t readers_routine(const char *op) noexcept nogil:
     # Return a hash of the source or name in an EVAL, EVALSHA or FCALL_RO, without the bits of a kind; 0 for all else.
     # FCALL never runs early: a dropped run would lose its writes, but leave the variables of its library changed.
     cdef Item command, routine
+    op = db_request(op)
     if db_op_code(op) != OP_SCRIPT or db_op_count(op) < 2:
         return 0
     db_item(db_item(op + OP_BYTES, &command), &routine)

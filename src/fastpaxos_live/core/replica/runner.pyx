@@ -83,6 +83,8 @@ cdef bytes runner_session(Workspace workspace, const char *op):
     reply = runner_run(workspace, item.value) if is_new else b""
     if is_new and (not reply or (reply.startswith(b"-OOM nothing was done") and not workspace.has_written())):
         return reply
+    if is_new and workspace.may_skip_record and not workspace.has_written():
+        return reply
     kept = reply if len(reply) <= SESSION_REPLY_BYTES_MAX else <bytes>REPLY_ERR_NOT_KEPT
     buf_clear(&workspace.words)
     buf_clear(&workspace.op)

@@ -89,7 +89,7 @@ cdef bint scripts_read_early(ReplicaState *replica, Client *c) noexcept nogil:
     cdef Scripts *scripts = &replica.scripts
     if scripts.phase != GATHERING or c.awaits_script or scripts.early_cost > SCRIPTS_COST_MAX or scripts.is_deferred:
         return False
-    if not readers_have(&scripts.readers, request_op(c)) or not scripts_may_read(c):
+    if not readers_have(&scripts.readers, request_op(c)) or not scripts_may_read(replica, c):
         return False
     # A run that is dropped would show twice in a monitor, and one over the limit could refuse too early.
     if replica.tap.shows_all or replica_is_over_memory(replica) or db_is_replica(&replica.dbs):
@@ -196,7 +196,7 @@ cdef bint scripts_run(ReplicaState *replica, Client *c) noexcept nogil:
         return False
     replica.scripts.ran += 1
     replica.admitted_at = replica.now
-    if not b.count and scripts_may_read(c) and not workspace_needs_entry(replica.scripts.workspace):
+    if not b.count and scripts_may_read(replica, c) and not workspace_needs_entry(replica.scripts.workspace):
         scripts_answer_read(replica, c)
         return True
     if is_long:
@@ -231,9 +231,10 @@ cdef inline bint scripts_is_command(const char *op) noexcept nogil:
     return PARTS[db_op_code(op)] and not SCRIPTS[db_op_code(op)]
 
 
-cdef bint scripts_may_read(Client *c) noexcept nogil:
+cdef bint scripts_may_read(ReplicaState *replica, Client *c) noexcept nogil:
     # Whether this script can be answered as a read, if it sees no more than a read would now.
-    if db_op_code(request_op(c)) != OP_SCRIPT or c.request.needs & NEEDS_LONG_STEP or c.marks:
+    cdef const char *op = db_unrecorded(&replica.dbs, request_op(c))
+    if db_op_code(op) != OP_SCRIPT or c.request.needs & NEEDS_LONG_STEP or c.marks:
         return False
     return connection_read(c) == DO_RUN
 

@@ -194,7 +194,7 @@ cdef void transaction_enclose(Client *c) noexcept nogil:
     cdef int64_t number = 0
     q.parser, q.data, q.argc = &c.parser, c.input.data + c.input.start, c.parser.argc
     if db_needs_session(request_op(c)) and resp_integer(&q, 2, &number):
-        db_enclose(&c.request.data, 0, resp_text(&q, 1), resp_size(&q, 1), number, c.resp)
+        db_enclose(&c.request.data, 0, resp_text(&q, 1), resp_size(&q, 1), number, c.resp, False)
         c.request.kind = RESP_WRITE
     c.request.command = <uint16_t>(1 + (resp_named(b"EXEC") - resp_commands))
 

@@ -163,7 +163,7 @@ cdef class Workspace:
     # The script, and its present command.
     cdef uint32_t selected
     cdef bint is_read_only, may_grow
-    cdef readonly bint may_undo
+    cdef readonly bint may_undo, may_skip_record
     cdef uint32_t caught                    # as bits, the limits that have refused commands of the request
     cdef Buf words, places, op, reply       # `places`: a RespArg for each word
     cdef Buf request                        # room for a Text for each word of the script's own request
@@ -255,6 +255,7 @@ cdef class Workspace:
         self.client, self.resp, self.is_memory_full = c, c.resp, replica_is_over_memory(self.replica)
         self.first, self.count = buf_size(&self.replica.open.body), self.replica.open.count
         self.database, c.request.has_read = db_op_database(op), db_op_code(op) != OP_SCRIPT
+        self.may_skip_record = db_unrecorded(&self.replica.dbs, op) != op
         self.allow(c, before)
         self.reader_ms = replica_stamp_ms(self.replica) if db_is_replica(&self.replica.dbs) else 0
         self.log_ms = log_time

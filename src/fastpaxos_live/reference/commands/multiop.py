@@ -1,7 +1,8 @@
 """Transactions: FPL.MULTIOP (PML 5.6) and its tests, versions and epochs. MULTI and EXEC become a MultiOp, too.
 
 The syntax is `[IF test]... [THEN count command...]... [ELSE count command...]...`, where `count` is the number of
-words of the command that follows, its name included.
+words of the command that follows, its name included. A last `NEEDS 1 MULTI` or `NEEDS 1 EXEC` executes nothing: the
+check of rights takes it for one more command.
 """
 
 from ...codec.integer import INTEGER_MAX, parse_integer
@@ -46,6 +47,7 @@ _RELATIONS = {
     b"=": spec.TEST_EQUAL, b"!=": spec.TEST_LESS | spec.TEST_GREATER, b"<": spec.TEST_LESS,
     b"<=": spec.TEST_LESS | spec.TEST_EQUAL, b">": spec.TEST_GREATER, b">=": spec.TEST_GREATER | spec.TEST_EQUAL,
 }  # fmt: skip
+_NEEDS = [b"NEEDS", b"1", b"MULTI"], [b"NEEDS", b"1", b"EXEC"]
 _TEST_WORDS = {b"ABSENT": 2, b"PRESENT": 2, b"VALUE": 4, b"VERSION": 4, b"EPOCH": 3}
 
 
@@ -60,6 +62,8 @@ def encode_multiop(request: Request) -> Encoded:
             room -= len(part)
             if sum(map(len, lists.values())) > spec.PARTS_MAX or room < 0:
                 raise Refused(ERR_PARTS)
+    while [*map(option_of, args[at : at + 1]), *map(bytes.upper, args[at + 1 : at + 3])] in _NEEDS:
+        at += 3
     if at < len(args):
         raise Refused(ERR_SYNTAX)
     data = op_multiop(lists[b"IF"], lists[b"THEN"], lists[b"ELSE"])

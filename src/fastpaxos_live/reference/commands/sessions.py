@@ -7,7 +7,7 @@ request was executed is decided here, where log entries are applied: two copies 
 
 from ...codec.check import is_repeatable
 from ...codec.integer import parse_integer
-from ...codec.ops import DEADLINE_MAX, gives_value, op_code, op_decode, op_encode, op_has
+from ...codec.ops import DEADLINE_MAX, gives_value, is_sent_once, op_code, op_decode, op_encode, op_has
 from ...codec.reply import bulk, integer
 from ...spec.errors import (
     ERR_EARLIER,
@@ -24,6 +24,7 @@ from ...spec.limits import (
     GROWN_BYTES,
     LONG_REPLIES_BYTES_MAX,
     LONG_REPLY_MS,
+    SESSION_FRESH_MS,
     SESSION_ID_BYTES_MAX,
     SESSION_MS,
     SESSION_REPLY_BYTES_MAX,
@@ -38,6 +39,7 @@ from ...spec.operations import (
     OP_SESSION_CLOSE,
     OP_SESSION_OPEN,
     PUBLISHES,
+    SESSION_ONCE,
     SESSION_RESP3,
 )
 from ...spec.types.blocking import FRUITLESS
@@ -51,7 +53,7 @@ _RECORD = packing(SessionRecord)
 
 
 def encode_session(request: Request) -> Encoded:
-    """Encode `OPEN`, `CLOSE session`, `SETTLE session number token`, or `session number command...`."""
+    """Encode `OPEN`, `CLOSE session`, `SETTLE session number token`, or `session [+]number command...`."""
     args, what = request.args, option_of(request.args[1])
     if len(args) == 2 and what == b"OPEN":
         return operation(OP_SESSION_OPEN, 0, 0, [])
@@ -60,7 +62,8 @@ def encode_session(request: Request) -> Encoded:
     if len(args) < 4:
         raise Refused(ERR_SYNTAX)
     is_settling = len(args) == 5 and what == b"SETTLE"
-    id, number = args[1 + is_settling], parse_integer(args[2 + is_settling]) or 0
+    is_once = not is_settling and args[2].startswith(b"+")
+    id, number = args[1 + is_settling], parse_integer(args[2 + is_settling][is_once:]) or 0
     if number <= 0:
         raise Refused(b"the number of a request must be an integer above 0")
     if len(id) > SESSION_ID_BYTES_MAX:  # no session has such an id
@@ -71,7 +74,7 @@ def encode_session(request: Request) -> Encoded:
         reply = op_encode(OP_REPLY, 0, 0, [(b"", ERR_SETTLED + args[4] + b"\r\n")])
         return Encoded(WRITE, enclose(id, number, request.resp, reply))
     inner = Encoded(CALL) if args[3].upper() == args[0].upper() else request.nested(args[3:])
-    if inner.kind == EXEC and len(args) == 4:
+    if inner.kind == EXEC and len(args) == 4 and not is_once:
         return inner  # replica/transaction.py encloses the transaction
     if inner.kind > REPLY:
         raise Refused(b"this command is not allowed in FPL.SESSION")
@@ -79,7 +82,7 @@ def encode_session(request: Request) -> Encoded:
         return inner
     if op_code(inner.data, 0) in BLOCKS and not is_repeatable(inner.data):  # a try can't run on the copies
         raise Refused(b"reads of idle times are not allowed in a write of FPL.SESSION that may block")
-    return Encoded(WRITE, enclose(id, number, request.resp, inner.data))
+    return Encoded(WRITE, enclose(id, number, request.resp, inner.data, is_once))
 
 
 def needs_session(request: Encoded) -> bool:
@@ -87,9 +90,9 @@ def needs_session(request: Encoded) -> bool:
     return request.kind == WRITE or request.kind == READ and op_has(request.data, PUBLISHES)
 
 
-def enclose(id: bytes, number: int, resp: int, inner: bytes) -> bytes:
+def enclose(id: bytes, number: int, resp: int, inner: bytes, is_once: bool = False) -> bytes:
     """Return an operation as the request of a session."""
-    return op_encode(OP_SESSION, SESSION_RESP3 if resp == 3 else 0, number, [(id, inner)])
+    return op_encode(OP_SESSION, SESSION_RESP3 * (resp == 3) | SESSION_ONCE * is_once, number, [(id, inner)])
 
 
 def _sessions(call: Call) -> Store:
@@ -136,6 +139,19 @@ def is_settled(all: Databases, operation: bytes) -> bool:
     _, _, number, [(id, _)] = op_decode(operation, 0)
     value = all.of(SESSIONS_AT).whole(id)
     return value is None or number <= _RECORD.unpack_from(value)[0]
+
+
+def unrecorded(all: Databases, operation: bytes) -> bytes:
+    """Return the operation in a session's request if no record is needed while it changes nothing; else the argument.
+
+    No second copy asks for its reply, and SETTLE rightly says that it has done nothing. Only a record extends the life
+    of the session, so there is one from time to time.
+    """
+    if not is_sent_once(operation) or is_settled(all, operation):
+        return operation
+    [(id, inner)] = op_decode(operation, 0).items
+    is_fresh = all.of(SESSIONS_AT).deadline(id) + SESSION_FRESH_MS > all.shared.time_ms + SESSION_MS
+    return inner if is_fresh else operation
 
 
 def version_of(call: Call) -> int:

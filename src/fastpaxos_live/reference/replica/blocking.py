@@ -26,6 +26,7 @@ from ...spec.types.blocking import (
 )
 from ..commands.dispatch import encode
 from ..commands.request import NOTHING, READ, WRITE
+from ..commands.sessions import unrecorded
 from . import connection as machine
 from .access import Access
 from .admission import Admission
@@ -131,7 +132,7 @@ class Blocking:
                 return self.admission.refuse(client, client.data)
         if waiter.ending and client.sending == machine.SENDING_HELD:
             return False  # a null says that its try was right to find nothing
-        if waiter.ending == UNBLOCK_ERROR or waiter.ending and op_code(client.data, 0) != OP_SESSION:
+        if waiter.ending == UNBLOCK_ERROR or waiter.ending and not self._needs_record(client):
             reply = ERR_UNBLOCKED if waiter.ending == UNBLOCK_ERROR else null_array(client.resp)
             self.replies.write_result(client, client.command, reply)
             self.replies.clients.touch(client)
@@ -148,6 +149,9 @@ class Blocking:
         if not self._try(client, waiter):
             return False
         return self.scheduler.park(client, WAITS_KEY) if waiter.state == PARKED else machine.connection_quiet(client)
+
+    def _needs_record(self, client: Client) -> bool:
+        return op_code(unrecorded(self.admission.dbs, client.data), 0) == OP_SESSION
 
     def _try(self, client: Client, waiter: Waiter) -> bool:
         # Returns False if it has to wait for admission.

@@ -1,6 +1,7 @@
 """A write that will do nothing needs no log entry. docs/internals/protocol.md has the argument, under "Leases"."""
 
 from ..commands.apply import is_futile, may_be_futile, reads_expired, run_futile
+from ..commands.sessions import unrecorded
 from . import connection as machine
 from .admission import Admission
 from .client import NEEDS_TRIES, Client
@@ -18,7 +19,7 @@ class Futile:
 
     def answer(self, client: Client) -> bool:
         """Answer an admitted write, if no write is under way and it has no effect. Return whether that is done."""
-        operation = client.data
+        operation = unrecorded(self.dbs, client.data)
         if self.admission.batches.open.count or not may_be_futile(operation):
             return False
         if not self._is_alone(client) or not self._is_quick(client):

@@ -2,7 +2,7 @@
 
 from xxhash import xxh3_64_intdigest
 
-from ...codec.ops import op_code, op_decode
+from ...codec.ops import op_code, op_decode, op_request
 from ...spec.operations import OP_SCRIPT, READERS_SLOTS
 
 _READER = 1
@@ -13,9 +13,9 @@ _KINDS = _READER | _WRITER
 def _routine_of(operation: bytes) -> int:
     # Returns a hash of the source or name in an EVAL, EVALSHA or FCALL_RO, without the bits of _KINDS; 0 for all else.
     # FCALL never runs early: a dropped run would lose its writes, but leave the variables of its library changed.
-    if op_code(operation, 0) != OP_SCRIPT:
+    if op_code(operation, at := op_request(operation)) != OP_SCRIPT:
         return 0
-    words = [word for word, _ in op_decode(operation, 0).items[:2]]
+    words = [word for word, _ in op_decode(operation, at).items[:2]]
     if len(words) < 2 or not words[0].lower().startswith((b"eval", b"fcall_ro")):
         return 0
     return xxh3_64_intdigest(words[1]) & ~_KINDS

@@ -26,6 +26,7 @@ from ...spec.operations import (
 )
 from ..commands.follow import is_replica
 from ..commands.request import NOTHING
+from ..commands.sessions import unrecorded
 from ..log.paxos import PaxosLog
 from ..store.databases import Databases
 from .admission import Admission
@@ -301,7 +302,7 @@ class Scripts:
 
     def _may_read(self, client: Client) -> bool:
         # Whether this script can be answered as a read, if it sees no more than a read would now.
-        if op_code(client.data, 0) != OP_SCRIPT or client.needs & NEEDS_LONG_STEP or client.marks:
+        if op_code(unrecorded(self.dbs, client.data), 0) != OP_SCRIPT or client.needs & NEEDS_LONG_STEP or client.marks:
             return False
         return connection_read(client) == DO_RUN
 

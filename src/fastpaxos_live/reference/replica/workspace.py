@@ -36,6 +36,7 @@ from ..commands.dispatch import COMMANDS, encode
 from ..commands.follow import seen_at
 from ..commands.request import CALL, READ, REPLY, SELECT, WRITE, Encoded
 from ..commands.scratch import Scratch
+from ..commands.sessions import unrecorded
 from ..commands.sizes import is_oversized, parts_bytes_max
 from ..store.databases import Databases
 from .access import Access
@@ -65,7 +66,7 @@ class Workspace:
         self.resp, self.database, self.is_memory_full, self.is_exceeded = 2, 0, False, False
         self._spent = self._first = self._count = 0  # of the request: its cost, and where its writes begin
         self.cost_max, self.time_us_max, self.memory_max = spec.SCRIPT_COST_MAX, 0, INSTANCE_MAX  # its limits
-        self.is_long = self.may_be_long = self.may_undo = False
+        self.is_long = self.may_be_long = self.may_undo = self.may_skip_record = False
         self._caught: set[int] = set()  # the limits that have refused commands of the request
         self.excess, self._look_at = NO_EXCESS, spec.COST_LOOK
         self._selected, self._is_read_only, self._may_grow = 0, False, False  # of the script
@@ -114,6 +115,7 @@ class Workspace:
         self._client, self.resp, self.is_memory_full = client, client.resp, is_memory_full
         self._first, self._count = len(self._batch.body), self._batch.count
         self.database, client.has_read = op_database(operation, 0), op_code(operation, 0) != spec.OP_SCRIPT
+        self.may_skip_record = unrecorded(self._dbs, operation) is not operation
         shared = self._dbs.shared
         log_time, shared.time_ms = shared.time_ms, self.time_ms  # hides what will have expired
         self._deadline, self._has_seen_time, self._us = 0.0, False, None

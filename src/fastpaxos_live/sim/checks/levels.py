@@ -33,6 +33,7 @@ OPCODE_LEVELS |= dict.fromkeys((*range(102, 108), 206), 3)  # on the deadlines o
 OPCODE_LEVELS |= {59: 3, 62: 3, 208: 3}  # EVICT, CLUSTER and FOLLOW
 OPCODE_LEVELS |= {209: 4}  # CLOCK
 _LAG_LEVEL = 6
+_ONCE_LEVEL = 8
 _SERIAL_LEVEL = 8
 _MARKS_LEVEL = 3
 
@@ -76,7 +77,8 @@ def level_of_operation(operation: bytes) -> int:
     if opcode in operations.MULTIOPS:
         return max(map(level_of_operation, ops.op_parts(operation)), default=1)
     if opcode == operations.OP_SESSION:
-        return level_of_operation(ops.op_decode(operation, 0)[3][0][1])
+        least = _ONCE_LEVEL if ops.is_sent_once(operation) else 1
+        return max(least, level_of_operation(ops.op_decode(operation, 0)[3][0][1]))
     if opcode == operations.OP_CLOCK and operation[17]:
         return _LAG_LEVEL
     return OPCODE_LEVELS.get(opcode, 1)

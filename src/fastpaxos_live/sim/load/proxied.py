@@ -13,7 +13,7 @@ from ..cell.runtime import VirtualRuntime
 from ..checks.invariants import Violation
 from ..checks.messages import Messages
 from ..checks.requests import Request
-from .pushes import Pushed, Subscriber
+from .pushes import Pushed, Reader, Subscriber
 
 if TYPE_CHECKING:
     from ..cell.world import World
@@ -22,6 +22,8 @@ PATIENT = Options(wait_s=3600, breaks_max=10_000)  # more than a run has, so no 
 STUCK_US = 2_000_000
 PROXIED_AT = 9  # a database that no other client uses
 SCRIPT = b"redis.call('PUBLISH', 'unheard', 'x') return redis.call('INCR', KEYS[1])"
+MIMIC = b"return redis.error_reply('NOTDONE ' .. redis.call('INCR', KEYS[1]))"  # as SETTLE might answer
+FICKLE = b"return ARGV[1] == 'write' and redis.call('INCR', KEYS[1]) or tonumber(redis.call('GET', KEYS[1]) or 0)"
 
 
 class _Upstream:
@@ -165,8 +167,9 @@ class ProxiedWriter(_Proxied):
 
     def step(self) -> None:
         kinds = self._incr, self._read, self._script, self._pop, self._around, self._transaction, self._watched
+        rare = self._mimic, self._fickle, self._empty, self._spoiled
         for _ in range(self.random.choice((1, 1, 2, 5))):
-            self.random.choice(kinds)()
+            self.random.choice(kinds + rare)()
 
     def _expect(self, expected: object, reply: object) -> None:
         if reply != expected:
@@ -183,6 +186,24 @@ class ProxiedWriter(_Proxied):
 
     def _script(self) -> None:
         self.ask(((b"EVAL", SCRIPT, b"1", self._key), self._counted))
+
+    def _mimic(self) -> None:
+        def take(reply: bytes) -> None:
+            self._count += 1
+            self._expect(b"NOTDONE %d" % self._count, reply)
+
+        self.ask(((b"EVAL", MIMIC, b"1", self._key), take))
+
+    def _fickle(self) -> None:
+        # While it only reads, it takes no log entry.
+        if self.random.random() < 0.2:
+            self.ask(((b"EVAL", FICKLE, b"1", self._key, b"write"), self._counted))
+        else:
+            self.ask(((b"EVAL", FICKLE, b"1", self._key, b"read"), lambda reply: self._expect(self._count, reply)))
+
+    def _empty(self) -> None:
+        words = self.random.choice([(b"LPOP", self._list), (b"BLPOP", self._list, b"0.01")])
+        self.ask((words, partial(self._expect, None)))
 
     def _read(self) -> None:
         self.ask(((b"GET", self._key), lambda reply: self._expect(b"%d" % self._count if self._count else None, reply)))
@@ -202,18 +223,23 @@ class ProxiedWriter(_Proxied):
             ((b"DEL", self._list), partial(self._expect, 1)),
         )
 
-    def _transaction(self) -> None:
+    def _transaction(self, take: Reader | None = None) -> None:
         queued = partial(self._expect, "QUEUED")
         self.ask(
             ((b"MULTI",), self.must),
             ((b"INCR", self._key), queued),
             ((self.random.choice((b"TTL", b"EXISTS")), self._key), queued),
-            ((b"EXEC",), self._counted),
+            ((b"EXEC",), take or self._counted),
         )
 
     def _watched(self) -> None:
         self.ask(((b"WATCH", self._key), self.must))
         self._transaction()
+
+    def _spoiled(self) -> None:
+        self.ask(((b"WATCH", self._key), self.must))
+        self._incr()
+        self._transaction(partial(self._expect, None))
 
 
 def proxied_clients(world: World, first_id: int, messages: Messages) -> list[Pushed]:
