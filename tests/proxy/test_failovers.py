@@ -93,6 +93,19 @@ def test_no_client_notices(tmp_path, settings):
 
 
 @pytest.mark.long
+def test_a_request_leaves_a_master_that_hangs(tmp_path):
+    with Cell(tmp_path) as cell, proxy_to(cell.addresses()) as proxy, ThreadPoolExecutor() as threads:
+        client = plain(proxy.port)
+        assert client.incr("n") == 1
+        cell.pause(old := cell.master())
+        try:
+            wait_until((second := threads.submit(client.incr, "n")).done, "the reply", 20)
+        finally:
+            cell.resume(old)
+        assert second.result() == 2
+
+
+@pytest.mark.long
 def test_waits_caches_and_the_messages_of_others_outlast_a_kill(tmp_path):
     metrics = free_ports(1)[0]
     with Cell(tmp_path) as cell, proxy_to(cell.addresses(), "--metrics", f"{HOST}:{metrics}") as proxy:
