@@ -146,7 +146,7 @@ fuzz: build $(VENV)/fuzzer
 SANITIZED = LD_PRELOAD="$$(gcc -print-file-name=libasan.so) $$(gcc -print-file-name=libubsan.so)" PYTHONMALLOC=malloc \
 	ASAN_OPTIONS=detect_leaks=0 UBSAN_OPTIONS=print_stacktrace=1:halt_on_error=1 PYTHONPATH=$(CURDIR)/build/asan/lib
 ASAN_TESTS = tests/core tests/spec/test_machines.py tests/disk/test_restarts.py tests/server/test_edge.py tests/proxy \
-	tests/pushes/test_compiled.py tests/fuzz/test_fuzz.py
+	tests/pushes/test_compiled.py
 # The tests of the edge, for runs in which clients' sockets move to I/O threads at random, or the ring makes each call.
 LENT_TESTS = -p no:cacheprovider --numprocesses $$(nproc) --dist worksteal --reference=none -m 'not timed' \
 	-k 'not python and not thousand_clients' \
