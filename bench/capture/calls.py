@@ -8,7 +8,8 @@ from fastpaxos_live.spec.commands import COMMANDS
 from fastpaxos_live.spec.syntax import Argument
 
 from ..load.arguments import TOKEN, command_of, meanings
-from .traffic import EVALS, OTHER, REQUEST_WORDS_MAX, TOO_LONG, TOO_MANY, Line, Sort, Traffic, Word, words_of
+from .traffic import EVALS, OTHER, REQUEST_WORDS_MAX, TOO_LONG, TOO_MANY, Line, Traffic, Word, words_of
+from .trips import Sort
 
 SERVER = "about the connection or the server"
 BEYOND = "reach beyond their keys"
@@ -17,6 +18,8 @@ SCRIPTS = "scripts that call nothing that can be replayed"
 NOT_ON_DATA = (SERVER, BEYOND)
 
 BRACKETS = frozenset(("multi", "exec", "discard", "unwatch"))
+# In a cell, a script that makes one of these calls waits for the log even if it writes nothing. So its replay has them.
+_ROUTING = {"time": "TIME", "publish": "PUBLISH CAPTURE X", "spublish": "PUBLISH CAPTURE X"}
 _BEYOND = frozenset("keys scan randomkey flushall flushdb swapdb move migrate".split())
 # These fail unless the data is in a state that MONITOR does not show.
 _UNFIT = frozenset("rename renamenx copy lset restore sort sort_ro xsetid xgroup xinfo pfdebug function".split())
@@ -68,6 +71,7 @@ class Seen:
     at: int = 0  # its place in the traffic
     database: int = 0
     script_bytes: int = 0  # of the EVAL or the like, if it is a script
+    sort: Sort = ()
 
 
 def seen_in(traffic: Traffic, left_out: Counter[tuple[str, str]]) -> Iterator[Seen]:
@@ -82,7 +86,8 @@ def seen_in(traffic: Traffic, left_out: Counter[tuple[str, str]]) -> Iterator[Se
                 left_out[name, why] += weight  # type: ignore[assignment]
             if calls:
                 sizes = [word.size for word in words_of(lines[0]) or ()] if script == "source" else []
-                yield Seen(calls, weight, script, is_repeat, *place, sum(size + len(str(size)) + 5 for size in sizes))
+                script_bytes = sum(size + len(str(size)) + 5 for size in sizes)
+                yield Seen(calls, weight, script, is_repeat, *place, script_bytes, sort)
 
 
 def _request(sort: Sort, lines: list[Line]) -> tuple[list[Call], str, list[tuple[str, str]]]:
@@ -93,6 +98,9 @@ def _request(sort: Sort, lines: list[Line]) -> tuple[list[Call], str, list[tuple
     for written, name, words in zip(sort, names, filter(None, every), strict=True):
         if name in EVALS:
             scripts.append(name)
+        elif written != name and name in _ROUTING:
+            own = [Word(text, len(text)) for text in _ROUTING[name].split()]
+            calls.append(Call(own[0].text.lower(), own, [TOKEN] * len(own), len(scripts)))
         elif isinstance(found := _by_name(name) or _call(name, words), Call):
             calls.append(replace(found, script=len(scripts)) if written != name else found)
         else:

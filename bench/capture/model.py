@@ -25,6 +25,7 @@ from .calls import SERVER, UNFIT, Call, Seen, seen_in
 from .parts import DELETING, LENGTH_MAX, Family, Kind, Slot
 from .patterns import Patterns, fitted
 from .traffic import TOO_LONG, TOO_MANY, WORD_BYTES_MAX, Traffic, Word
+from .trips import Inferred, Reads
 
 OTHER_KEY = "__other_key__"
 ELEMENTS = 10  # of each list of a pattern with many keys, if the server has not told
@@ -38,6 +39,8 @@ FILL_BYTES_MAX = 256 << 20
 COLLECTION_BYTES_MAX = 8 << 20  # one request writes it, and a cell on a small machine takes 16 MiB
 KEY_BYTES = 100  # that a store needs besides a value, about
 REQUEST_CHARACTERS_MAX = 12_000
+DEPTH_MAX = 1000  # of a pipeline
+DEPTHS_ALIKE = 1.5  # kinds whose pipelines differ by less than this factor share them
 SCORE = "__int:1-1000000__"
 
 # By the name of an argument in the table of commands.
@@ -72,9 +75,9 @@ class Model:
 
     def __init__(
         self, traffic: Traffic, allowed: Collection[str] = (), real: Counts | None = None, ask: Ask | None = None,
-        stored_keys: int = 0,
+        stored_keys: int = 0, reads: Reads | None = None,
     ) -> None:  # fmt: skip
-        """Take from a live server what it counted meanwhile, how many keys it has, and a way to ask for some."""
+        """Take from a live server what it counted meanwhile, a way to ask for some keys, and how many it has."""
         self.left_out: Counter[tuple[str, str]] = Counter(traffic.skipped)  # by name and reason
         self.setup: list[Words] = []
         self.keyspaces: dict[str, Keyspace] = {}
@@ -93,7 +96,14 @@ class Model:
             _write_commands(kind)
         self._size_replies(real)
         self._add_keyspaces()
-        self.real = real and replace(real, requests=max(1, round(sum(kind.weight for kind in self.kinds))))
+        writing = {sort for kind in self.kinds if kind.may_write for sort in kind.sorts}
+        trips = traffic.trips.inferred({sort for kind in self.kinds for sort in kind.sorts}, writing, reads)
+        self.pipeline = _set_pipelines(self.kinds, trips)  # that of most requests
+        requests = max(1, round(sum(kind.weight for kind in self.kinds)))
+        self.real = real and replace(
+            real, requests=requests, round_trips=round(trips.each * requests),
+            writing_trips=round(trips.writing * requests),
+        )  # fmt: skip
 
     def _follow_lives(self, real: Counts | None) -> None:
         for family in self.families:
@@ -139,6 +149,7 @@ class Model:
             for one, commands in slotted:
                 kind = kinds.setdefault((one.script, *(_outline(of, detail) for of in commands)), Kind(one.script))
                 kind.weight += one.weight
+                kind.sorts[one.sort] += one.weight
                 kind.instances.append(commands)
                 kind.places.append(one.at)
                 kind.repeats.append(one.is_repeat)
@@ -241,6 +252,26 @@ class Model:
             self.is_shrunk = True
             for name, one in self.keyspaces.items():
                 self.keyspaces[name] = Keyspace(name, max(1, one.keys * FILL_BYTES_MAX // total), one.zipf, one.fill)
+
+
+def _set_pipelines(kinds: Sequence[Kind], inferred: Inferred) -> int:
+    """Give the kinds the pipelines that take as many round trips as the real ones; return the most usual depth."""
+    trips = {kind: sum(part / inferred.depths.get(sort, 1) for sort, part in kind.sorts.items()) for kind in kinds}
+    groups: list[list[Kind]] = []
+    least = 0.0
+    for kind in sorted(kinds, key=lambda kind: kind.weight / trips[kind]):
+        if (depth := kind.weight / trips[kind]) > DEPTHS_ALIKE * least:
+            groups.append([])
+            least = depth
+        groups[-1].append(kind)
+    weights: dict[int, float] = defaultdict(float)
+    for group in groups:
+        weight = sum(kind.weight for kind in group)
+        pipeline = min(round(weight / sum(trips[kind] for kind in group)), DEPTH_MAX)
+        weights[pipeline] += weight
+        for kind in group:
+            kind.pipeline = pipeline
+    return max(weights, key=weights.__getitem__, default=1)
 
 
 def _asked_keys(family: Family) -> list[tuple[int, str]]:

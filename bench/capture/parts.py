@@ -10,9 +10,10 @@ from typing import NamedTuple
 from fastpaxos_live.spec.commands import COMMANDS
 
 from ..load.redis_benchmark import VALUE_BYTES
-from ..load.workload import DIGITS, KEY, Words
+from ..load.workload import DIGITS, KEY, Request, Words
 from .asking import Stored
 from .patterns import ID, PREFIX
+from .trips import Sort
 
 MEMBERS_MAX = 16  # that a collection is assumed to have, if the server has not told
 FIELDS_MAX = 64  # of hashes that all have the same fields
@@ -182,6 +183,13 @@ class Kind:
     new_keys: float = 0.0
     misses: float = 0.0
     reply_bytes: int = 0  # of a script
+    sorts: dict[Sort, float] = field(default_factory=lambda: defaultdict(float))  # the parts of its weight
+    pipeline: int = 1  # requests in each round trip that has it
+
+    @property
+    def may_write(self) -> bool:
+        """Whether its request in the workload may enter the log."""
+        return bool(self.script) or Request(tuple(self.commands)).may_write
 
     def names(self) -> list[str]:
         """Return the names of its commands, also those of its scripts."""

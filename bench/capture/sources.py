@@ -26,6 +26,7 @@ from ..load.errors import LoadError
 from ..load.real import Counts
 from .asking import Ask, Asking
 from .traffic import Lines, Traffic
+from .trips import Reads
 
 BEHIND_MAX_S = 1.0  # what a monitor has not read takes the server's memory
 REPLY_S = 10.0
@@ -73,6 +74,7 @@ class Heard:
     real: Counts | None = None
     stored_keys: int = 0
     ask: Ask | None = None
+    reads: Reads | None = None
 
 
 def listen(address: Place, login: Login, seconds: float, say: Say, progress: Say) -> tuple[Traffic, float]:
@@ -124,10 +126,20 @@ def hearing(address: Place, login: Login, seconds: float, say: Say, progress: Sa
             heard.real = replace(
                 counts, bytes_out=max(0, counts.bytes_out - listener.received_bytes - len(before) - 16)
             )
+            heard.reads = _reads(real.parsed(before), after, counts)
         heard.stored_keys, heard.ask = real.keys_in(after), asking.keys
         yield heard
         if asking.has_failed or asking.refused - {b"INFO"}:
             say("the server has refused a question about a key, so the remaining sizes are guesses")
+
+
+def _reads(before: real.Info, after: real.Info, counts: Counts) -> Reads | None:
+    # The end of a connection takes a read, too, and about as many end as begin. A cell has no such count.
+    names = "total_reads_processed", "total_connections_received"
+    if counts.bytes_in is None or not all(name in info for name in names for info in (before, after)):
+        return None
+    calls, connections = (after[name] - before[name] for name in names)
+    return Reads(calls - connections, counts.bytes_in)
 
 
 def _connect(address: Place, login: Login) -> socket.socket:

@@ -58,12 +58,13 @@ def summary(model: Model, traffic: Traffic, seconds: float) -> dict[str, Any]:
         "left_out": left_out,
         "guessed": [*_about_clients(overlap, bool(sockets)), *_about_data(model), *_about_requests(model, traffic)],
         "overlap": overlap,
+        "pipeline": model.pipeline,
         "real": model.real and asdict(model.real),
     }
 
 
 def _about_clients(overlap: bool, has_socket: bool) -> Iterator[str]:
-    yield "no pipelines, and a client for each connection that was seen"
+    yield "the pipelines, from the gaps between the commands of a client; and a client for each connection"
     if has_socket:
         yield f"{SOCKET_CLIENTS} clients for a Unix socket, since MONITOR does not tell its connections apart"
     if overlap:
@@ -99,6 +100,8 @@ def _about_requests(model: Model, traffic: Traffic) -> Iterator[str]:
     names = {name for kind in model.kinds for name in kind.names()}
     if "evalsha" in names:
         yield "a script makes its calls but computes nothing, so the real one costs more"
+        if "publish" in names:
+            yield "a script publishes one byte to the channel CAPTURE, in place of its message"
         if any("fcall" in sort for sort in traffic.strata):
             yield "a script stands for FCALL. If the function only reads, a cell needs FCALL_RO to be as fast"
     if {family.type for family in model.families} & {"zset", "geo"}:
@@ -149,10 +152,11 @@ def file_text(model: Model, found: dict[str, Any]) -> str:
     lines += [
         "",
         f"clients = {found['clients']}",
-        "pipeline = 1",
-        f"overlap = {json.dumps(found.get('overlap', False))}",
+        f"pipeline = {model.pipeline}",
+        f"overlap = {json.dumps(overlap := found.get('overlap', False))}",
     ]
     lines.append(f"rate = {found['rate']:.12g}  # requests a second, as seen; with 0, as many as the server answers")
+    lines += ["scale_clients = true  # at a higher --rate, there are as many times the clients"] * (not overlap)
     lines += [f"setup = {_commands(model.setup)}"] * bool(model.setup)
     if real := found.get("real"):
         lines += ["", "[real]  # what the server counted meanwhile; `load` and `sweep` compare the replay with it"]
@@ -163,7 +167,9 @@ def file_text(model: Model, found: dict[str, Any]) -> str:
         lines += [f"fill = {_commands(space.fill)}"] * bool(space.fill)
     total = sum(kind.weight for kind in model.kinds)
     for kind in model.kinds:
-        lines += ["", "[[request]]", *_request(kind), f"weight = {float(f'{100 * kind.weight / total:.4g}')!r}"]
+        lines += ["", "[[request]]", *_request(kind)]
+        lines += [f"pipeline = {kind.pipeline}"] * (kind.pipeline != model.pipeline)
+        lines += [f"weight = {float(f'{100 * kind.weight / total:.4g}')!r}"]
     return "\n".join([*lines, ""])
 
 

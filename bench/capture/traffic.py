@@ -11,6 +11,8 @@ from typing import NamedTuple
 
 from fastpaxos_live.spec.commands import COMMANDS
 
+from .trips import Sort, Trips
+
 LINE_BYTES_MAX = 8 << 20  # of a line that is read at all
 SHORT_LINE_BYTES = 400  # such a line is split into words only if it stays in the sample
 WORD_BYTES_MAX = 200  # of a longer word only the beginning and a digest are kept
@@ -50,7 +52,6 @@ class Word(NamedTuple):
 
 
 Line = bytes | list[Word] | None  # as it came, or split; None: it is too long or damaged
-Sort = tuple[str, ...]  # the names of a request's commands; those that a script has called begin with a space
 
 
 def words_of(line: Line) -> list[Word] | None:
@@ -111,6 +112,7 @@ class Traffic:
         self.steps_back = 0
         self.lines_of: Counter[bytes] = Counter()  # by client
         self.waiting: set[bytes] = set()  # clients that block or watch, so that they can't be shared
+        self.trips = Trips()
         self._recordings: list[list[float]] = []  # their first and last times
         self._database = 0
         self._random = Random(0)
@@ -131,9 +133,11 @@ class Traffic:
         body = line[head.end() :] if is_whole else None
         if client == b"lua":
             self._add_call(name, body)
+            self.trips.add_call(self.last_s)
             return True
         if self._script:
             self._end_script()
+        self.trips.add_line(client, self.last_s)
         if len(self.clients) < CLIENTS_MAX:
             self.clients.add(client)
             self.lines_of[client] += 1
@@ -192,6 +196,7 @@ class Traffic:
 
     def _add_to_transaction(self, client: bytes, name: str, body: bytes | None) -> None:
         # A WATCH that is replayed without its end would abort other transactions, which then cost the server nothing.
+        self.trips.mark_transaction()
         begun = self._transactions.get(client)
         if begun is None or begun.is_queuing and name in ("multi", "watch"):
             if begun or len(self._transactions) >= OPEN_MAX:
@@ -230,6 +235,7 @@ class Traffic:
                 return
             stratum = self.strata[sort] = Stratum()
         stratum.count += 1
+        self.trips.end_request(sort)
         if stratum.chance == 1 or self._random.random() < stratum.chance:
             stratum.sample.append(Sampled(lines := [*map(_compact, lines)], is_repeat))
             stratum.places.append((self.commands, self._database))

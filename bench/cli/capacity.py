@@ -78,7 +78,7 @@ def load(
     context: typer.Context = None,  # type: ignore[assignment]
     strict: Annotated[bool, typer.Option("--strict", help="Fail if a request fails or gets no reply.")] = False,
     load: OneLoad = "",
-    seed: Annotated[int | None, typer.Option(min=0, help="Draw other keys than each run does without it.")] = None,
+    seed: Annotated[int | None, typer.Option(min=0, help="Draw the keys of the run that printed this.")] = None,
     warm_up: Annotated[float | None, seconds_option("First run for so long without measuring.", 0.05)] = None,
     overlap: targets.Overlap = None,
 ) -> None:

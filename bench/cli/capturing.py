@@ -74,7 +74,7 @@ def capture(
     check_writable(out)
     try:
         with targets.refusing(), _hearing(source, seconds, config, password_file, tls_dir, ask) as heard:
-            model = Model(heard.traffic, words, heard.real, heard.ask, heard.stored_keys)
+            model = Model(heard.traffic, words, heard.real, heard.ask, heard.stored_keys, heard.reads)
             found = _write(model, heard.traffic, heard.seconds, out)
     except (LoadError, OSError) as error:
         fail(str(error), 1)

@@ -134,11 +134,11 @@ class Driver:
             "step_s": step_s,
             "slow_ms": slow_ms if workload.rate else 0,
         }
-        options["under_way"] = shape.clients * shape.depth * options["overlap"]
+        options["under_way"] = shape.clients * workload.depth_max * options["overlap"]
         if wait_replicas:
             options["tail"] = request(b"WAIT", b"%d" % wait_replicas, b"%d" % generator.WAIT_MS)
             options["tail_min"] = wait_replicas
-        bursts = bytes_max / (shape.depth * workload.longest_bytes())
+        bursts = bytes_max / workload.pipeline_bytes()
         jobs = []
         with ExitStack() as stack:
             for server, sockets, kinds, share in self._threads(workload):
@@ -175,7 +175,7 @@ class Driver:
             taken[server] += count
             while len(sockets) < begin + count:
                 sockets.append(connect(server.address, self._login))
-            useful = workload.rate * share / shares.sum() / workload.shape.depth // THREAD_RATE_MIN
+            useful = workload.rate * share / shares.sum() / workload.mean_depth // THREAD_RATE_MIN
             threads = min(count, max(1, min(workload.threads // len(parts), int(useful) if workload.rate else count)))
             for first in range(threads):
                 mine = sockets[begin + first : begin + count : threads]
@@ -198,7 +198,8 @@ class Driver:
                 shares = 0.0, 0.0, 1  # such keys would be in any slot
                 weight *= share if first_key(one.commands) else 1 / len(self._servers)
             packed = generator.fields_of(fields)
-            kinds.append(Kind(text, packed, len(one.commands), weight, table, space.keys, counters, *shares))
+            replies = len(one.commands)
+            kinds.append(Kind(text, packed, replies, weight, table, space.keys, counters, *shares, one.pipeline))
         total = sum(kind.share for kind in kinds)
         return [kind._replace(share=kind.share / (total or 1)) for kind in kinds], total
 
@@ -286,7 +287,7 @@ def failure(address: Address | Path, error: Exception) -> LoadError:
 def check(workload: Workload) -> None:
     """Raise LoadError if the requests under way, or all commands together, would need more than BUFFERS_MAX bytes."""
     shape = workload.shape
-    if (asked := shape.clients * shape.depth * workload.longest_bytes()) > BUFFERS_MAX:
+    if (asked := shape.clients * workload.pipeline_bytes()) > BUFFERS_MAX:
         size = max(map(workload.size_of, workload.requests))
         raise SetupError(f"{shape} with values of {size} bytes needs {asked >> 20} MiB of buffers")
     if (asked := workload.written_bytes()) > BUFFERS_MAX:
@@ -301,8 +302,9 @@ def overlap_of(workload: Workload, slow_ms: float = 0.0) -> int:
     if not workload.overlap:
         return 1
     wanted = int(4 * workload.rate * slow_ms / 1000) if slow_ms or not workload.rate else OVERLAP_MAX
-    requests = min(max(wanted, OVERLAP_CLOSED), OVERLAP_MAX, BUFFERS_MAX // 4 // workload.longest_bytes())
-    return max(2, requests // (workload.shape.clients * workload.shape.depth))
+    requests = min(max(wanted, OVERLAP_CLOSED), OVERLAP_MAX)
+    pipelines = min(round(requests / workload.mean_depth), BUFFERS_MAX // 4 // workload.pipeline_bytes())
+    return max(2, pipelines // workload.shape.clients)
 
 
 def _only(workload: Workload, may_block: bool) -> Workload:

@@ -70,6 +70,7 @@ class Kind(NamedTuple):
     new_share: float = 0.0  # of its drawn keys, which are new
     miss_share: float = 0.0  # ... and which nothing has written
     new_max: int = 1  # after so many new keys, they are used again
+    depth: int = 0  # of the bursts that have it; 0: that of the load
 
 
 @dataclass(frozen=True)
@@ -148,14 +149,18 @@ class Measured:
         """The mean latency, from the lower ends of the buckets."""
         return float(np.average(self.lowest_ns, weights=self.counts.sum(axis=0))) / 1e6
 
-    def of_kinds(self, rows: slice) -> Self:
+    def of_kinds(self, rows: slice | list[int]) -> Self:
         """Return the measurements of some kinds of requests."""
+
+        def some(values: Sequence[int]) -> list[int]:
+            return [*map(int, np.array(values)[rows])] if len(values) else []
+
         ages = None if self.ages is None else self.ages[rows]
+        errors, misses = some(self.errors_by_kind), some(self.misses_by_kind)
         return replace(
-            self, counts=self.counts[rows], max_ns=self.max_ns[rows], ages=ages,
-            late=0 if ages is None else int(ages.sum()), errors=sum(self.errors_by_kind[rows]),
-            misses=sum(self.misses_by_kind[rows]), errors_by_kind=self.errors_by_kind[rows],
-            misses_by_kind=self.misses_by_kind[rows], served=None,
+            self, counts=self.counts[rows], max_ns=some(self.max_ns), ages=ages,
+            late=0 if ages is None else int(ages.sum()), errors=sum(errors), misses=sum(misses),
+            errors_by_kind=errors, misses_by_kind=misses, served=None,
         )  # fmt: skip
 
     def percentile_ms(self, percent: float, rows: slice = slice(None)) -> float:

@@ -1,12 +1,13 @@
 # cython: language_level=3, boundscheck=False, wraparound=False, cdivision=True
 """The load generator's loop: one thread, one epoll set, no GIL. Its interface is generator.py.
 
-A connection sends a burst of `depth` requests at once and waits for all their replies, as redis-benchmark does.
+A connection sends a burst of `depth` requests at once and waits for all their replies, as redis-benchmark does. A kind
+of request may have its own depth. It then shares its bursts with the other kinds of that depth.
 
 * Closed loop: the next burst follows at once; latency counts from its sending.
-* Fixed rate (open loop): burst i is due at start + i * depth / rate. It is sent then, or as soon as a connection is
-  free, and latency counts from when it was due. A server that stalls can't hide the stall by getting fewer requests
-  during it (coordinated omission).
+* Fixed rate (open loop): the burst after i requests is due at start + i / rate. It is sent then, or as soon as a
+  connection is free, and latency counts from when it was due. A server that stalls can't hide the stall by getting
+  fewer requests during it (coordinated omission).
 * Overlap: a connection has several bursts under way, as that of a client in Node has. Its replies come in order.
 * A request that is never answered, since its connection is lost or the run ends, is counted apart, with its age.
 * A request may consist of several commands. It is answered with the last reply, and fails if any has an error in it.
@@ -119,7 +120,9 @@ ctypedef struct Kind:
     const Field *fields
     size_t field_count
     uint32_t replies
-    double below  # the shares of this kind and of those before it
+    uint32_t depth  # of its bursts
+    double share  # of the bursts, which begin with it
+    double share_of_depth  # ... and with any kind of its depth
     uint64_t keys
     const uint32_t *table  # keys to draw from, each as often as it is popular; NULL: all are equally likely
     size_t table_count
@@ -144,6 +147,7 @@ ctypedef struct OpenSsl:
 ctypedef struct Burst:
     int64_t since_ns  # its latency counts from then
     int64_t sent_ns  # later than that if it has waited in the generator
+    uint32_t depth
 
 
 ctypedef struct Conn:
@@ -161,6 +165,7 @@ ctypedef struct Conn:
     uint8_t *ring  # ... and the kinds of their requests
     uint32_t oldest
     uint32_t under_way
+    uint32_t depth  # of the oldest burst
     uint32_t unanswered  # replies of the oldest burst still to come, including the tail's
     uint32_t at  # index of the request that the next reply answers
     uint8_t *kinds  # the oldest burst's part of the ring
@@ -183,7 +188,7 @@ ctypedef struct Run:
     uint32_t *idle  # indexes of idle connections; a queue, so that all are used alike
     uint32_t idle_from
     uint32_t idle_count
-    uint32_t depth
+    uint32_t depth_max
     uint32_t overlap  # bursts that a connection may have under way
     size_t burst_bytes  # of the longest one
     Kind kinds[KINDS_MAX]
@@ -201,7 +206,9 @@ ctypedef struct Run:
     uint64_t under_way  # requests of all threads, at most
     bint may_reconnect
     bint zookeeper
-    double period_ns  # between bursts; 0: closed loop
+    double period_ns  # between requests; 0: closed loop
+    double mean_depth
+    uint64_t requests
     uint64_t bursts
     uint64_t bursts_max  # the run ends with this burst; 0: with none
     int64_t start_ns
@@ -307,15 +314,20 @@ cdef inline double draw_share(Run *run) noexcept nogil:
     return (draw(run) >> 11) * (1.0 / (1ULL << 53))
 
 
-cdef inline uint8_t draw_kind(Run *run) noexcept nogil:
-    cdef uint8_t kind = 0
+cdef inline uint8_t draw_kind(Run *run, const Kind *first) noexcept nogil:
+    """Return the kind of a request in a burst that has begun with `first`; with NULL, the kind that begins one."""
+    cdef uint8_t kind, found = 0
     cdef double share
     if run.only_kind >= 0:
         return run.only_kind
-    share = draw_share(run)
-    while kind < run.kind_count - 1 and share >= run.kinds[kind].below:
-        kind += 1
-    return kind
+    share = draw_share(run) * (first.share_of_depth if first != NULL else 1)
+    for kind in range(run.kind_count):
+        if run.kinds[kind].share and (first == NULL or run.kinds[kind].depth == first.depth):
+            found = kind
+            share -= run.kinds[kind].share
+            if share < 0:
+                break
+    return found
 
 
 cdef inline uint64_t draw_key(Run *run, const Kind *kind) noexcept nogil:
@@ -440,8 +452,9 @@ cdef void watch(Run *run, uint32_t index, bint out) noexcept nogil:
 
 
 cdef inline void await_oldest(const Run *run, Conn *conn) noexcept nogil:
-    conn.kinds = conn.ring + <size_t> conn.oldest * run.depth
-    conn.unanswered = run.depth + (1 if run.tail_bytes else 0) + (1 + run.depth if run.head_bytes else 0)
+    conn.kinds = conn.ring + <size_t> conn.oldest * run.depth_max
+    conn.depth = conn.bursts[conn.oldest].depth
+    conn.unanswered = conn.depth + (1 if run.tail_bytes else 0) + (1 + conn.depth if run.head_bytes else 0)
     conn.at = conn.passed = conn.owed = 0
 
 
@@ -460,7 +473,7 @@ cdef void give_up_bursts(Run *run, Conn *conn, int64_t now_ns) noexcept nogil:
     """Count the requests under way on a connection as unanswered: leaving them out would flatter the server."""
     cdef uint32_t i
     while conn.unanswered or next_burst(run, conn):
-        for i in range(0 if run.tail_bytes and not run.head_bytes else conn.at, run.depth):
+        for i in range(0 if run.tail_bytes and not run.head_bytes else conn.at, conn.depth):
             if conn.kinds[i] != FAILED and not (i == conn.at and conn.owed and conn.has_failed):
                 record_unanswered(run, conn.kinds[i], now_ns, conn.bursts[conn.oldest].since_ns)
                 if run.period_ns:
@@ -518,20 +531,22 @@ cdef void add_burst(Run *run, Conn *conn, int64_t since_ns, int64_t now_ns) noex
     cdef uint8_t *out = conn.out + conn.out_bytes
     cdef size_t place = (conn.oldest + conn.under_way) % run.overlap
     cdef uint32_t i
-    cdef uint8_t kind
+    cdef uint8_t kind = draw_kind(run, NULL)
+    cdef const Kind *first = &run.kinds[kind]
     if run.head_bytes:
         memcpy(out, run.head, run.head_bytes)
         out += run.head_bytes
-    for i in range(run.depth):
-        kind = draw_kind(run)
-        conn.ring[place * run.depth + i] = kind
+    for i in range(first.depth):
+        if i:
+            kind = draw_kind(run, first)
+        conn.ring[place * run.depth_max + i] = kind
         out = put_request(run, &run.kinds[kind], out)
     if run.tail_bytes:
         memcpy(out, run.tail, run.tail_bytes)
         out += run.tail_bytes
     conn.out_bytes = out - conn.out
     # What waits behind a whole overlap waits for the server, not for the generator.
-    conn.bursts[place] = Burst(since_ns, since_ns if since_ns < run.full_ns else now_ns)
+    conn.bursts[place] = Burst(since_ns, since_ns if since_ns < run.full_ns else now_ns, first.depth)
     conn.under_way += 1
     if run.busy == 0 and not run.has_failed:
         run.good_ns = max(run.good_ns, since_ns)
@@ -539,6 +554,7 @@ cdef void add_burst(Run *run, Conn *conn, int64_t since_ns, int64_t now_ns) noex
         await_oldest(run, conn)
         conn.is_busy = True
         run.busy += 1
+    run.requests += first.depth
     run.bursts += 1
     if run.bursts == run.bursts_max:
         run.end_ns = min(run.end_ns, since_ns)
@@ -546,7 +562,7 @@ cdef void add_burst(Run *run, Conn *conn, int64_t since_ns, int64_t now_ns) noex
 
 cdef inline int64_t due_ns(Run *run) noexcept nogil:
     """Return when the next burst is due."""
-    return run.start_ns + <int64_t> (run.bursts * run.period_ns)
+    return run.start_ns + <int64_t> (run.requests * run.period_ns)
 
 
 cdef inline bint is_due(Run *run, int64_t now_ns) noexcept nogil:
@@ -592,7 +608,7 @@ cdef void fail(Run *run, Conn *conn, uint32_t first, uint32_t end) noexcept nogi
     if run.first_error[0] == 0:
         memcpy(run.first_error, conn.line, LINE_BYTES)
         run.first_error[min(conn.line_bytes, LINE_BYTES - 1)] = 0
-    for i in range(first, min(end, run.depth)):
+    for i in range(first, min(end, conn.depth)):
         if conn.kinds[i] != FAILED:
             run.kinds[conn.kinds[i]].errors += 1
             run.has_failed = True
@@ -603,10 +619,10 @@ cdef void fail(Run *run, Conn *conn, uint32_t first, uint32_t end) noexcept nogi
 cdef void answered_part(Run *run, Conn *conn, bint good, int64_t number, int64_t now_ns) noexcept nogil:
     """Take the next reply to a transaction: to MULTI, to each request, and to EXEC, which has all results."""
     conn.unanswered -= 1
-    if conn.unanswered == run.depth and (not good or number != run.depth):
-        fail(run, conn, 0, run.depth)
+    if conn.unanswered == conn.depth and (not good or number != conn.depth):
+        fail(run, conn, 0, conn.depth)
         conn.unanswered = 0
-    elif conn.unanswered < run.depth:
+    elif conn.unanswered < conn.depth:
         if good:
             record(run, conn.kinds[conn.at], now_ns, conn)
         else:
@@ -621,7 +637,7 @@ cdef void answered(Run *run, Conn *conn, bint good, int64_t number, int64_t now_
         answered_part(run, conn, good, number, now_ns)
         return
     conn.unanswered -= 1
-    if conn.at < run.depth:
+    if conn.at < conn.depth:
         if not good:
             fail(run, conn, conn.at, conn.at + 1)
             conn.kinds[conn.at] = FAILED
@@ -630,9 +646,9 @@ cdef void answered(Run *run, Conn *conn, bint good, int64_t number, int64_t now_
         conn.at += 1
         return
     if not good or number < run.tail_min:
-        fail(run, conn, 0, run.depth)
+        fail(run, conn, 0, conn.depth)
         return
-    for i in range(run.depth):
+    for i in range(conn.depth):
         if conn.kinds[i] != FAILED:
             record(run, conn.kinds[i], now_ns, conn)
 
@@ -658,7 +674,7 @@ cdef void take_element(Run *run, Conn *conn, char kind, int64_t number, int64_t 
 
 cdef inline bint awaits_request(const Run *run, const Conn *conn) noexcept nogil:
     """Return whether the next reply is to a request that is no part of a transaction's burst."""
-    return run.head_bytes == 0 and conn.at < run.depth
+    return run.head_bytes == 0 and conn.at < conn.depth
 
 
 cdef int64_t number_of(const char *line, uint32_t size) noexcept nogil:
@@ -673,9 +689,9 @@ cdef int64_t number_of(const char *line, uint32_t size) noexcept nogil:
 cdef bint take_line(Run *run, Conn *conn, int64_t now_ns) noexcept nogil:
     """Handle a complete first line of RESP. Return False if it can't be a reply to these requests."""
     cdef char kind = conn.line[0]
-    cdef bint is_results = kind == c'*' and (run.head_bytes or conn.at < run.depth)
+    cdef bint is_results = kind == c'*' and (run.head_bytes or conn.at < conn.depth)
     cdef int64_t number = number_of(conn.line, conn.line_bytes) if kind == c':' or kind == c'$' or is_results else 0
-    if conn.at == run.depth and conn.passed < run.tail_passed and kind != c'-':
+    if conn.at == conn.depth and conn.passed < run.tail_passed and kind != c'-':
         conn.passed, conn.line_bytes = conn.passed + 1, 0
         return True
     if kind == c'$' and number >= 0:
@@ -683,10 +699,10 @@ cdef bint take_line(Run *run, Conn *conn, int64_t now_ns) noexcept nogil:
         conn.line_bytes = 0
         return True
     if kind == c'$' or kind == c'_' or (is_results and number <= 0 and not run.head_bytes):
-        run.kinds[conn.kinds[conn.at] if conn.at < run.depth else 0].misses += 1
+        run.kinds[conn.kinds[conn.at] if conn.at < conn.depth else 0].misses += 1
     elif kind != c'+' and kind != c':' and kind != c'-' and not is_results:
         fail(run, conn, conn.at, conn.at + 1)
-        if conn.at < run.depth:
+        if conn.at < conn.depth:
             conn.kinds[conn.at] = FAILED
         return False
     if awaits_request(run, conn):
@@ -849,7 +865,7 @@ cdef bint replace_lost(Run *run, object reconnect) except False:
 cdef bint drive(Run *run, int64_t drain_ns, object reconnect) except -1 nogil:
     """Run until all bursts due before the end are answered, or until `drain_ns` after the end."""
     cdef int64_t now_ns, looked_ns = 0
-    cdef bint spin = 0 < run.period_ns < SPIN_NS
+    cdef bint spin = 0 < run.period_ns * run.mean_depth < SPIN_NS
     cdef uint32_t index
     cdef int tick_ms
     run.last_ns = run.good_ns = run.start_ns
@@ -894,12 +910,14 @@ cdef void count_unanswered(Run *run) noexcept nogil:
     """Count the requests that are under way at the end, and those that were due and found no connection."""
     cdef int64_t now_ns = clock_ns(CLOCK_MONOTONIC)
     cdef uint32_t index, _i
+    cdef const Kind *first
     for index in range(run.count):
         give_up_bursts(run, &run.conns[index], now_ns)
     while run.period_ns and due_ns(run) < run.end_ns:
-        for _i in range(run.depth):
-            record_unanswered(run, draw_kind(run), now_ns, due_ns(run))
-        run.bursts += 1
+        first = &run.kinds[draw_kind(run, NULL)]
+        for _i in range(first.depth):
+            record_unanswered(run, draw_kind(run, first), now_ns, due_ns(run))
+        run.requests += first.depth
     if run.has_failed:
         end_silence(run, max(run.good_ns, now_ns if run.busy else min(now_ns, run.end_ns)))
 
@@ -907,7 +925,7 @@ cdef void count_unanswered(Run *run) noexcept nogil:
 cdef int64_t elapsed_ns(const Run *run) noexcept nogil:
     """Return the time by which the replies are divided for a rate. A server that falls silent can't shorten it."""
     if run.period_ns:  # a latency that stays the same only shifts the replies
-        return max(<int64_t> (run.bursts * run.period_ns), run.last_ns - run.first_ns if run.first_ns else 0)
+        return max(<int64_t> (run.requests * run.period_ns), run.last_ns - run.first_ns if run.first_ns else 0)
     return max(run.last_ns, run.end_ns) - run.start_ns
 
 
@@ -916,8 +934,8 @@ cdef bint allocate(Run *run, list descriptors, list sessions) except False:
     cdef epoll_event event
     cdef uint32_t index
     for index in range(run.kind_count):
-        largest = max(largest, run.kinds[index].size_max)
-    run.burst_bytes = run.head_bytes + run.depth * largest + run.tail_bytes
+        largest = max(largest, run.kinds[index].depth * run.kinds[index].size_max)
+    run.burst_bytes = run.head_bytes + largest + run.tail_bytes
     run.epoll = epoll_create1(EPOLL_CLOEXEC)
     run.timer = timerfd_create(CLOCK_MONOTONIC, TFD_NONBLOCK | TFD_CLOEXEC)
     run.count = <uint32_t> len(descriptors)
@@ -933,7 +951,7 @@ cdef bint allocate(Run *run, list descriptors, list sessions) except False:
     epoll_ctl(run.epoll, EPOLL_CTL_ADD, run.timer, &event)
     for index in range(run.count):
         run.conns[index].bursts = <Burst *> calloc(run.overlap, sizeof(Burst))
-        run.conns[index].ring = <uint8_t *> calloc(run.overlap, run.depth)
+        run.conns[index].ring = <uint8_t *> calloc(run.overlap, run.depth_max)
         run.conns[index].out = <uint8_t *> malloc(run.overlap * run.burst_bytes)
         if run.conns[index].bursts == NULL or run.conns[index].ring == NULL or run.conns[index].out == NULL:
             raise MemoryError
@@ -974,17 +992,33 @@ cdef bint take_fields(Kind *kind, bytes fields) except False:
     return True
 
 
-cdef bint take_kinds(Run *run, list kinds, char *counts, Counters *own_counters) except False:
+cdef void share_bursts(Run *run) noexcept:
+    """Turn the kinds' shares of the requests into their shares of the bursts."""
+    cdef double bursts = 0
+    cdef uint32_t i, other
+    for i in range(run.kind_count):
+        run.kinds[i].share /= run.kinds[i].depth
+        bursts += run.kinds[i].share
+        run.depth_max = max(run.depth_max, run.kinds[i].depth)
+    run.mean_depth = 1 / bursts if bursts else 1
+    for i in range(run.kind_count):
+        run.kinds[i].share *= run.mean_depth
+        for other in range(run.kind_count):
+            if run.kinds[other].depth == run.kinds[i].depth:
+                run.kinds[other].share_of_depth += run.kinds[i].share
+
+
+cdef bint take_kinds(Run *run, list kinds, uint32_t depth, char *counts, Counters *own_counters) except False:
     cdef Kind *kind
     cdef bytes request, fields, table
     cdef bytearray counters
-    cdef double below = 0
     if not 0 < len(kinds) <= KINDS_MAX:
         raise ValueError(f"a load has 1 to {KINDS_MAX} kinds of requests")
     run.only_kind = -1
-    for request, fields, replies, share, table, keys, counters, *shares in kinds:
+    for request, fields, replies, share, table, keys, counters, *more in kinds:
         kind = &run.kinds[run.kind_count]
-        kind.new_share, kind.miss_share, kind.new_max = shares or (0, 0, 1)
+        kind.new_share, kind.miss_share, kind.new_max, kind.depth = more or (0, 0, 1, 0)
+        kind.depth = kind.depth or depth
         kind.new_max = max(kind.new_max, <uint64_t> 1)
         kind.request, kind.size = <const uint8_t *> <char *> request, len(request)
         take_fields(kind, fields)
@@ -997,11 +1031,11 @@ cdef bint take_kinds(Run *run, list kinds, char *counts, Counters *own_counters)
         kind.counts = <uint64_t *> counts + run.kind_count * BUCKETS
         kind.ages = kind.counts + <size_t> len(kinds) * BUCKETS
         kind.replies = replies
-        below += share
-        kind.below = below
+        kind.share = share
         if share >= 1:
             run.only_kind = run.kind_count
         run.kind_count += 1
+    share_bursts(run)
     return True
 
 
@@ -1046,18 +1080,18 @@ def run(list descriptors, *, list kinds, uint32_t depth, uint64_t keys, double r
     memset(&r, 0, sizeof(r))
     r.epoll = r.timer = -1
     r.keys, r.under_way, r.may_reconnect = keys, under_way, reconnect is not None
-    take_kinds(&r, kinds, counts, &counters)
     if not descriptors or depth < 1 or keys < 1 or not seconds > 0 or not rate >= 0:
         raise ValueError("connections, depth, keys and seconds must be above 0, rate not below")
+    take_kinds(&r, kinds, depth, counts, &counters)
     for i in range(sizeof(OpenSsl) // sizeof(size_t) if sessions else 0):
         functions[i] = openssl[i]
     stop = stop or bytearray(1)
     r.stop = stop
-    r.depth, r.zookeeper, r.bursts_max = depth, zookeeper, bursts_max
+    r.zookeeper, r.bursts_max = zookeeper, bursts_max
     r.head, r.head_bytes = <const uint8_t *> <char *> head, len(head)
     r.tail, r.tail_bytes, r.tail_min = <const uint8_t *> <char *> tail, len(tail), tail_min
     r.tail_passed = tail_passed
-    r.period_ns = min(depth * 1e9 / rate, 1e18) if rate else 0  # the time of the second burst must fit into 64 bits
+    r.period_ns = min(1e9 / rate, 1e18 / r.depth_max) if rate else 0  # the second burst's time must fit into 64 bits
     r.random = seed * 2 + 1
     r.overlap = 1 if zookeeper else max(overlap, <uint32_t> 1)
     r.step_ns, r.slow_ns = <int64_t> (step_s * 1e9), <uint64_t> (slow_ms * 1e6)

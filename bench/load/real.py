@@ -33,6 +33,9 @@ class Counts:
     misses: int | None = None
     added_keys: int | None = None
     added_bytes: int | None = None  # of memory
+    round_trips: int | None = None  # no server counts these: a capture infers them, and a replay's follow from its mix
+    writing_trips: int | None = None  # those that may write, and so wait for a commit
+    expired_keys: int | None = None
 
     @property
     def hit_rate(self) -> float | None:
@@ -82,13 +85,18 @@ def between(before: Info, after: Info, seconds: float, requests: int) -> Counts 
     # A cell has its clients within the first of these, and does not count the commands of scripts.
     memory = added("used_memory", "mem_not_counted_for_evict", *["mem_clients_normal"] * (not is_cell(after)))
     commands = None if is_cell(after) else totals[0]
-    return Counts(seconds, requests, commands, *totals[1:], keys_in(after) - keys_in(before), memory)
+    growth, expired = (keys_in(after) - keys_in(before), memory), added("expired_keys")
+    return Counts(seconds, requests, commands, *totals[1:], *growth, expired_keys=expired and max(0, expired))
 
 
-def of_replay(before: Info, after: Info, measured: Measured) -> Counts:
-    """Return the counts of a load. Its bytes are the generator's, which lack those of INFO and of other clients."""
+def of_replay(before: Info, after: Info, measured: Measured, trips: tuple[float, float]) -> Counts:
+    """Return the counts of a load, with the `Workload.round_trips` of each request.
+
+    Its bytes are the generator's, which lack those of INFO and of other clients.
+    """
     seconds, requests = measured.elapsed_s, max(1, measured.answered)
     counts = between(before, after, seconds, requests) or Counts(seconds, requests)
+    counts = replace(counts, round_trips=round(trips[0] * requests), writing_trips=round(trips[1] * requests))
     return replace(counts, bytes_in=measured.sent_bytes, bytes_out=measured.received_bytes)
 
 
@@ -107,6 +115,9 @@ FIGURES = {
     "bytes_out": Figure("bytes out a request", 1, "bytes out"),
     "added_keys": Figure("keys added by 1,000 requests", 1000, "growth of keys", KEYS_NOISE),
     "added_bytes": Figure("bytes of memory added by a request", 1, "growth of memory", MEMORY_NOISE_BYTES),
+    "round_trips": Figure("round trips for 100 requests", 100, "round trips"),
+    "writing_trips": Figure("of these, those that may write", 100, "round trips that may write"),
+    "expired_keys": Figure("keys expired in 100 requests", 100),
 }
 
 
@@ -147,13 +158,19 @@ def _gap(first: float | None, second: float | None) -> float:
     return abs((first or 0) - (second or 0))
 
 
+def times_text(row: dict[str, Any]) -> str:
+    """Return the replay's figure as a multiple of the real one; "" if that has no meaning."""
+    real, replay = row["real"] or 0, row["replay"] or 0
+    return f"{float(f'{replay / real:.2g}'):,g}" if real > 0 and replay > 0 else ""
+
+
 def differences(rows: list[dict[str, Any]], direction: str) -> Iterator[str]:
     """Yield a phrase for each figure in which the replay is "lighter", or "heavier"."""
     for row in (row for row in rows if row["replay_is"] == direction):
         real, replay = row["real"], row["replay"]
         if row["figure"] == "hit_rate":
             yield f"a hit rate of {replay:.2f} for {real:.2f}"
-        elif real > 0 and replay > 0:
-            yield f"{float(f'{replay / real:.2g}'):,g} times the {FIGURES[row['figure']].noun}"
+        elif times_text(row):
+            yield f"{times_text(row)} times the {FIGURES[row['figure']].noun}"
         else:
             yield f"{'less' if replay < real else 'more'} {FIGURES[row['figure']].noun}"

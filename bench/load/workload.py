@@ -71,6 +71,7 @@ class Request:
     keyspace: str = ""
     new_keys: float = 0.0  # the share of its drawn keys that are new
     misses: float = 0.0  # ... and that nothing has written
+    pipeline: int = 0  # requests in each pipeline that has it; 0: as many as the workload's shape has
 
     @classmethod
     def of_script(cls, source: str, keys: Sequence[str], arguments: Sequence[str]) -> Request:
@@ -122,6 +123,37 @@ class Workload:
         words = (word for one in self.requests if not one.keyspace for words in one.commands for word in words)
         return any(name in word for word in words for name in FIELDS)
 
+    def depth_of(self, request: Request) -> int:
+        """Return how many requests each pipeline with that one has."""
+        return request.pipeline or self.shape.depth
+
+    @property
+    def depth_max(self) -> int:
+        """The requests of its longest pipeline."""
+        return max(map(self.depth_of, self.requests))
+
+    @property
+    def mean_depth(self) -> float:
+        """The requests of a round trip, on average."""
+        return 1 / self.round_trips()[0]
+
+    def pipelines(self) -> dict[int, list[Request]]:
+        """Return the requests that are drawn for the same pipelines, by the depth of those."""
+        found: dict[int, list[Request]] = {}
+        for request in self.requests:
+            found.setdefault(self.depth_of(request), []).append(request)
+        return found
+
+    def round_trips(self) -> tuple[float, float]:
+        """Return the round trips for each request: all of them, and those that may write."""
+        total, every, writing = sum(one.weight for one in self.requests), 0.0, 0.0
+        for depth, requests in self.pipelines().items():
+            if weight := sum(one.weight for one in requests):
+                read_share = sum(one.weight for one in requests if not one.may_write) / weight
+                every += weight / total / depth
+                writing += weight / total / depth * (1 - read_share**depth)
+        return every, writing
+
     def all_keyspaces(self) -> dict[str, Keyspace]:
         """Return its own keys and the other keyspaces, by name."""
         own = Keyspace("", self.keys, self.zipf, self.fill, self.scrambled)
@@ -138,6 +170,10 @@ class Workload:
     def longest_bytes(self) -> int:
         """Return about the size of the longest request."""
         return max(_length(request.commands, self.size_of(request)) for request in self.requests)
+
+    def pipeline_bytes(self) -> int:
+        """Return about the size of the longest pipeline."""
+        return max(self.depth_of(one) * _length(one.commands, self.size_of(one)) for one in self.requests)
 
     def written_bytes(self) -> int:
         """Return about the size of all its commands, each taken once."""

@@ -31,6 +31,7 @@ KEYS_MAX = 10**12
 ZIPF_KEYS_MAX = 10**8  # the table of a skewed distribution is computed from all keys
 THREADS_MAX = 256
 CLIENTS_MAX = 10_000
+SCALED_CLIENTS_MAX = 1000  # further ones would mostly burden the machine that the load shares with the cell
 WORDS_MAX = 1 << 20  # that the repetitions of a file may make
 NTH = "__nth__"
 _TIMES = re.compile(r"__times:(\d{1,9})__")
@@ -73,9 +74,10 @@ class _Top(Struct):
     fill: _Texts = []
     overlap: bool = False
     scrambled: bool = False
+    scale_clients: bool = False
 
 
-_ONLY_ON_TOP = {*_Top.__struct_fields__, "depth", "load"} - {"value_bytes"}
+_ONLY_ON_TOP = {*_Top.__struct_fields__, "depth", "load"} - {"value_bytes", "pipeline"}
 
 
 class _Keyspace(Struct):
@@ -95,6 +97,7 @@ class _Request(Struct):
     keyspace: str = ""
     new_keys: Annotated[float, _number(0, 1)] = 0.0
     misses: Annotated[float, _number(0, 1)] = 0.0
+    pipeline: Annotated[int, Meta(ge=1, le=CLIENTS_MAX)] = 0
 
 
 _Count = Annotated[int, Meta(ge=0, le=10**18)] | None
@@ -111,6 +114,9 @@ class _Real(Struct):
     misses: _Count = None
     added_keys: _Growth = None
     added_bytes: _Growth = None
+    round_trips: _Count = None
+    writing_trips: _Count = None
+    expired_keys: _Count = None
 
 
 def read(
@@ -249,11 +255,14 @@ class _File:
         real = self._real(tables.pop("real", None))
         self._respell(tables)
         given = dict(options or {}) | ({"scrambled": False} if "zipf" in (options or {}) else {})
+        own_rate = tables.get("rate")
         tables = {key: value for key, value in tables.items() if key not in given}
         if len(sections) > KINDS_MAX:
             raise InputError(f"{self._where(KINDS_MAX + 1)}: a workload has at most {KINDS_MAX} requests")
         top = self._converted(tables, _Top, 0, dict.fromkeys(_Request.__struct_fields__, "[[request]]"))
         top = structs.replace(top, **given)
+        if top.scale_clients and "clients" not in given and isinstance(own_rate, int | float) and own_rate > 0:
+            top.clients = max(top.clients, round(min(top.clients * top.rate / own_rate, SCALED_CLIENTS_MAX)))
         requests = tuple(self._request(section, number) for number, section in enumerate(sections, 1))
         names = [one.name for one in keyspaces]
         for number, request in enumerate(requests, 1):
@@ -333,7 +342,7 @@ class _File:
         name = escape(found.name) or request.name
         if found.new_keys + found.misses > 1:
             raise InputError(f"{self._where(number, 'misses')}: `new_keys` and `misses` are shares of at most 1 in all")
-        same = "weight", "value_bytes", "keyspace", "new_keys", "misses"
+        same = "weight", "value_bytes", "keyspace", "new_keys", "misses", "pipeline"
         return replace(request, name=name, **{key: getattr(found, key) for key in same})
 
     def _script(self, found: _Request, number: int) -> Request:

@@ -5,7 +5,7 @@ clearly beats. The cautious limits are those nearest to the default, and the cau
 """
 
 from collections.abc import Sequence
-from dataclasses import dataclass
+from dataclasses import asdict, dataclass, field
 from math import inf, log2
 from statistics import median
 from typing import Any, NamedTuple
@@ -13,16 +13,16 @@ from typing import Any, NamedTuple
 from ..load.sizes import short_size
 from ..systems.policies import MARKED, fsync_of
 from . import intervals
-from .choice import Limits, all_limits, load_text, more_text
+from .choice import Limits, all_limits, comparisons_in, load_text, median_key, more_text, setting_text
 from .intervals import Interval
-from .kinds import bytes_text, rounded_text
-from .latencies import p99_text
+from .kinds import bytes_text
+from .latencies import ms_text, p99_text, shown
 from .results import Row
 
 WORTH = 1.25  # a smaller gain is no reason to change a setting, even if it is certain
 P99_WORSE = 2.0  # a p99 that is surely so many times as high outweighs a gain
-COMPARISONS = 10  # about so many can change the advice, and they share intervals.RISK
 BLIND = 2.0  # a run that could miss such a gain says so
+FIGURES = {"rps": "rate", "p50_ms": "median latency", "write_p50_ms": "median write latency", "p99_ms": "p99"}
 
 
 class Candidate(NamedTuple):
@@ -45,6 +45,8 @@ class Evidence:
     """The rows of one core, by load."""
 
     loads: dict[str, list[Row]]
+    comparisons: int  # that share intervals.RISK
+    quoted: list[Row] = field(default_factory=list)  # the ratios that the sentences rest on
 
     def ratios(self, this: Candidate, that: Candidate, key: str = "rps") -> dict[str, Interval]:
         """Return this / that under each load for which they can differ, and have the samples for that figure."""
@@ -53,8 +55,19 @@ class Evidence:
             over, under = _place(rows, this), _place(rows, that)
             if over is None or under is None or _effective(rows, this) == _effective(rows, that):
                 continue
-            if key != "p99_ms" or all(intervals.has_samples(99, rows[at].get("samples", inf)) for at in (over, under)):
-                found[load] = intervals.ratio_of_rows(rows, key, over, under, COMPARISONS)
+            if all(shown(rows[at], key) is not None for at in (over, under)):
+                found[load] = intervals.ratio_of_rows(rows, key, over, under, self.comparisons)
+        return found
+
+    def quote(self, this: Candidate, that: Candidate, only: str = "") -> list[Row]:
+        """Return this / that under each load, or `only` one, and keep these ratios for the advice's table."""
+        ratios = {key: self.ratios(this, that, key) for key in (self.median if self.is_offered else "rps", "p99_ms")}
+        found = [
+            {"load": load, "this": setting_text(this._asdict()), "that": setting_text(that._asdict()), **own}
+            for load in ([only] if only else self.loads)
+            if (own := {key: asdict(of[load]) for key, of in ratios.items() if load in of})
+        ]
+        self.quoted.extend(found)
         return found
 
     def is_faster(self, this: Candidate, that: Candidate) -> bool:
@@ -62,8 +75,19 @@ class Evidence:
         return any(one.sign > 0 and one.value >= WORTH for one in self.gains(this, that).values())
 
     def gains(self, this: Candidate, that: Candidate) -> dict[str, Interval]:
-        """Return how many times as fast it is under each load. At an offered rate, that is a matter of the p99."""
-        return self.ratios(that, this, "p99_ms") if self.is_offered else self.ratios(this, that)
+        """Return how many times as fast it is under each load.
+
+        At an offered rate, that is a matter of the p99, or of the median where the p99 shows no difference.
+        """
+        if not self.is_offered:
+            return self.ratios(this, that)
+        tails = self.ratios(that, this, "p99_ms")
+        return tails | self.ratios(that, this, self.median) | {load: one for load, one in tails.items() if one.sign}
+
+    @property
+    def median(self) -> str:
+        """The key of the median that counts."""
+        return median_key(next(iter(self.loads.values()))[0])
 
     @property
     def is_offered(self) -> bool:
@@ -103,12 +127,13 @@ def advise(rows: Sequence[Row], default: Limits, where: str = "", fsync: str = "
     The cell has the limits `default` and the policy `fsync`. `where` has the arguments that name it, if it is running.
     Speed never decides for a policy that may lose more: `faster_fsync` only offers one.
     """
-    default = all_limits(default)
+    default, comparisons = all_limits(default), min(intervals.DECIDING, comparisons_in(rows))
     rows = [row for row in rows if row["core"] == rows[0]["core"] and not row["copy"]]
     if all(row["fsync"] != "always" for row in rows):  # the advice is about `fsync`, and leaves the mark as it is
         rows = [{**row, "fsync": "always"} if row["fsync"] == MARKED else row for row in rows]
-    evidence = Evidence({name: [row for row in rows if load_text(row) == name] for name in map(load_text, rows)})
-    policies = sorted(dict.fromkeys(row["fsync"] for row in rows if row["fsync"] != MARKED), key=_unsynced_ms)
+    loads = {name: [row for row in rows if load_text(row) == name] for name in map(load_text, rows)}
+    evidence = Evidence(loads, comparisons)
+    policies = sorted(dict.fromkeys(row["fsync"] for row in rows if row["fsync"] != MARKED), key=unsynced_ms)
     limits = sorted(
         {_candidate(row) for row in rows if row["fsync"] == policies[0]},
         key=lambda one: (one[2:] != default[1:], abs(log2(one.batch_bytes / default[0])), one.io_threads, one),
@@ -119,9 +144,11 @@ def advise(rows: Sequence[Row], default: Limits, where: str = "", fsync: str = "
     gaining = [one for one in weaker if any(gain.value >= WORTH for gain in evidence.gains(one, chosen).values())]
     gaining = [one for one in gaining if not evidence.has_longer_tail(one, chosen)]
     faster = evidence.first_unbeaten(gaining).fsync if is_offered else None
+    gains = (gain for one in gaining for gain in evidence.gains(one, chosen).values())
+    has_gain = any(gain.is_known and gain.value >= WORTH for gain in gains)  # which the sentence before names
     sentences = [
         _about_limits(evidence, chosen, limits, default), _about_gains(evidence, chosen, weaker),
-        _about_mark(evidence, chosen), _about_risks(chosen, weaker, faster),
+        _about_mark(evidence, chosen), _about_risks(chosen, weaker, bool(faster) or has_gain),
         _about_noise(evidence, chosen, [*limits, *weaker]),
         f"Threads are a setting of each replica: put io_threads = {chosen.io_threads} into "
         "[limits] of the cell's file." * (chosen.io_threads != default[3]),
@@ -137,7 +164,7 @@ def advise(rows: Sequence[Row], default: Limits, where: str = "", fsync: str = "
         "core": rows[0]["core"], **chosen._asdict(), "faster_fsync": faster,
         "result": _about_result(evidence, chosen), "command": _command(chosen, limits, where),
         "changes": _changes(chosen, Candidate(fsync, *default), where),
-        "sentences": list(filter(None, sentences)), "toml": "\n".join(lines),
+        "sentences": list(filter(None, sentences)), "toml": "\n".join(lines), "comparisons": evidence.quoted,
     }  # fmt: skip
 
 
@@ -166,24 +193,25 @@ def _about_result(evidence: Evidence, chosen: Candidate) -> str:
     if not found:
         return ""
     load, row = max(found, key=lambda pair: pair[1]["rps"])
-    has_p99 = intervals.has_samples(99, row.get("samples", inf))
-    tail = f"a p99 of {p99_text(row)}" if has_p99 else "too few samples for a p99"
+    tail = "too few samples for a p99"
+    if shown(row, "p99_ms") is not None:
+        tail = f"a p99 of {p99_text(row)}"
+    elif row.get("rate") and shown(row, "p50_ms") is not None:
+        tail = f"a median latency of {ms_text(row['p50_ms'])}"
     misses = f", but {row['misses']:,} of its replies were nil or empty" if row.get("misses") else ""
-    return f"With these settings, the load {load} reaches {rounded_text(row['rps'])} requests/s and {tail}{misses}."
+    rate = float(f"{round(row['rps']):.3g}")
+    return f"With these settings, the load {load} reaches {rate:,.0f} requests/s and {tail}{misses}."
 
 
-def _rounded(number: float) -> str:
-    return f"{number:,.0f}" if number >= 10 else f"{number:.2g}"
-
-
-def _unsynced_ms(policy: str) -> float:
+def unsynced_ms(policy: str) -> float:
+    """Return how old the writes may be that a policy loses."""
     return inf if policy == "never" else fsync_of(policy).interval_ms
 
 
 def _loss(policy: str) -> str:
     if policy == "never":
         return "whatever the kernel had not written"
-    return "nothing" if policy == "always" else f"the writes of the last {_unsynced_ms(policy):g} ms"
+    return "nothing" if policy == "always" else f"the writes of the last {unsynced_ms(policy):g} ms"
 
 
 def _limit_text(one: Candidate) -> str:
@@ -195,44 +223,43 @@ def _about_limits(evidence: Evidence, chosen: Candidate, limits: Sequence[Candid
     usual = "default" if default == all_limits((1 << 20, 0)) else "cell's"
     text = f"{f'Keep the {usual}' if chosen[1:] == default else 'Use a'} batch limit of {_limit_text(chosen)}"
     if chosen != limits[0] and (gains := evidence.gains(chosen, limits[0])):
-        load = max(gains, key=lambda load: gains[load].value)
-        what = "is {:.1f} times as quick as" if evidence.is_offered else "has {:.1f} times the rate of"
-        return f"{text}: at {load} it {what.format(gains[load].value)} {_limit_text(limits[0])}."
+        load = max(gains, key=lambda load: (gains[load].sign, gains[load].value))
+        return f"{text}: at {load} it has {_spans(evidence.quote(chosen, limits[0], load), _limit_text(limits[0]))}."
     if chosen[1:] != default:
         text += f" (the {usual} one was not measured)"
-    load = max(evidence.loads, key=lambda load: evidence.loads[load][0]["load_bytes"])
     if len(limits) == 1:
         return f"{text}, the only one measured."
     text += ", since no other setting is clearly better"
-    smallest = min(limits, key=lambda one: (one.batch_requests or inf, one.batch_bytes))
-    if smallest.batch_requests:
-        name = "a batch of one request" if smallest.batch_requests == 1 else f"a limit of {smallest.batch_requests}"
-    elif smallest.batch_bytes < chosen.batch_bytes:
-        name = _limit_text(smallest)
+    load = max(evidence.loads, key=lambda load: evidence.loads[load][0]["load_bytes"])
+    if not any(one.batch_requests for one in limits) and any(one.batch_bytes < chosen.batch_bytes for one in limits):
         text += f"; a limit matters only below the {bytes_text(evidence.loads[load][0]['load_bytes'])} under way"
-    else:
+    if not (rivals := {one: gain.value for one in limits if (gain := evidence.gains(one, chosen).get(load))}):
         return f"{text}."
-    if share := evidence.ratios(smallest, chosen).get(load):
-        tail = evidence.ratios(smallest, chosen, "p99_ms").get(load)
-        text += f": at {load}, {name} has {_rounded(100 * share.value)}% of the rate"
-        text += f" and {_rounded(tail.value)} times the p99" if tail else ""
-        text += "" if share.sign or share.is_in_each_round or tail and tail.sign else ", which may be noise"
-    return f"{text}."
+    nearest = max(rivals, key=rivals.__getitem__)
+    spans = _spans(evidence.quote(nearest, chosen, load))
+    verdict = f"has {spans}" if spans else "differs by what may be noise"
+    return f"{text}: at {load}, its nearest rival, {_limit_text(nearest)}, {verdict}."
+
+
+def _spans(comparisons: Sequence[Row], other: str = "") -> str:
+    """Return the ratios that are more than noise, as in "2 to 3 times the rate of `other` at 0.5 times the p99"."""
+    parts: list[str] = []
+    for key, name in FIGURES.items():
+        values = sorted(one[key]["value"] for one in comparisons if key in one and Interval(**one[key]).is_known)
+        if span := " to ".join(dict.fromkeys(map(intervals.ratio_text, values[:1] + values[-1:]))):
+            parts.append(f"{span} times the {name}" + f" of {other}" * bool(other and not parts))
+    return " at ".join(parts)
 
 
 def _about_gains(evidence: Evidence, chosen: Candidate, weaker: Sequence[Candidate]) -> str:
-    def span(one: Candidate, key: str) -> str:
-        values = sorted(ratio.value for ratio in evidence.ratios(one, chosen, key).values())
-        texts = (f"{value:.1f}" if value >= 0.1 else f"{value:.1g}" for value in values[:1] + values[-1:])
-        return " to ".join(dict.fromkeys(texts))
-
-    parts = []
+    parts: list[str] = []
     for one in weaker:
-        if rate := span(one, "rps"):
-            of = "" if parts else f' of "{chosen.fsync}"'
-            tail = f" at {times} times the p99" if (times := span(one, "p99_ms")) else ""
-            parts.append(f'"{one.fsync}" has {rate} times the rate{of}{tail}')
-    return f"{'Depending on the load' if len(evidence.loads) > 1 else 'Here'}, {', and '.join(parts)}." if parts else ""
+        if quoted := evidence.quote(one, chosen):
+            other = "" if parts else f'"{chosen.fsync}"'
+            spans = _spans(quoted, other)
+            verdict = f"has {spans}" if spans else f"differs{f' from {other}' * bool(other)} by what may be noise"
+            parts.append(f'"{one.fsync}" {verdict}')
+    return f"{'Depending on the load' if len(evidence.loads) > 1 else 'Here'}, {'; '.join(parts)}." if parts else ""
 
 
 def _about_mark(evidence: Evidence, chosen: Candidate) -> str:
@@ -240,8 +267,8 @@ def _about_mark(evidence: Evidence, chosen: Candidate) -> str:
     return price and f"{price} To pay that for a synced mark, put sync_mark = true into [limits] of the cell's file."
 
 
-def _about_risks(chosen: Candidate, weaker: Sequence[Candidate], faster: str | None) -> str:
-    why = " unless you can afford a loss" if faster else ", since no gain is clear" if weaker else ""
+def _about_risks(chosen: Candidate, weaker: Sequence[Candidate], has_gain: bool) -> str:
+    why = " unless you can afford a loss" if has_gain else ", since no gain is clear" if weaker else ""
     if chosen.fsync != "always":
         why = ' only if you can afford a loss (the default, "always", was not measured)'
     losses = ", ".join(f'"{one.fsync}" loses {_loss(one.fsync)}' for one in (chosen, *weaker))
@@ -251,10 +278,10 @@ def _about_risks(chosen: Candidate, weaker: Sequence[Candidate], faster: str | N
 
 def _about_noise(evidence: Evidence, chosen: Candidate, others: Sequence[Candidate]) -> str:
     if evidence.is_offered and any(evidence.ratios(one, chosen) and not evidence.gains(one, chosen) for one in others):
-        return "Some settings have too few samples for the p99 that decides: use more --rounds or --seconds."
+        return "Some settings have too few samples for the latency that decides: use more --rounds or --seconds."
     ratios = (ratio for one in others for ratio in evidence.gains(one, chosen).values())
     widths = [(one.high or inf) / one.value for one in ratios if not one.sign]
     if widths and median(widths) > BLIND:
-        gain = "half the p99" if evidence.is_offered else "twice the rate"
+        gain = "half the latency" if evidence.is_offered else "twice the rate"
         return f"This run could miss even {gain}: for firmer advice use more --rounds, or an idle machine."
     return ""

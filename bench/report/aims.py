@@ -6,13 +6,14 @@ from typing import Any
 
 from .choice import load_text
 from .intervals import has_samples
-from .latencies import p99_text
-from .likeness import is_unlike
+from .latencies import ms_text, p99_text, shown
+from .likeness import is_unlike, lacks_round_trips
 from .machine import busy_remark
 from .results import Row
 
 SHORTFALL = 0.9  # a share of the offered rate below which a miss is also one of the rate
 ANSWERS = {True: ("Yes", "keeps"), False: ("No", "misses"), None: ("Unknown", "may keep")}
+ROUND_TRIPS = {"reading": "only reads", "writing": "may write"}
 MACHINE_SHARE = 0.5  # of the slow requests, from which on the machine is named
 CROWDED_SHARE = 0.05  # of a window. If a sleeper has waited that long for a processor, so may the cell have.
 
@@ -26,12 +27,14 @@ def about_aim(result: dict[str, Any]) -> Iterator[str]:
         what = f"{aim}, at {load_text(row)}" if row is rows[0] else "that aim"
         answer, verb = ANSWERS[row["is_kept"]]
         head = f"{answer}: " * (row is rows[0])
-        yield f'{head}"{row["fsync"]}" {verb} {what}: {_evidence(row, result["settings"]["p99_ms"])}.'
+        yield f'{head}"{row["fsync"]}" {verb} {what}: {_evidence(row, result["settings"])}.'
         if row is rows[0] and _cure(row):
             yield _cure(row)
+        elif row is rows[0] and _has_too_few_clients(row, result["settings"]):
+            yield "If your clients are more, or send longer pipelines, say so with --clients or --pipeline."
         if row is rows[0] and row["is_kept"] and result["settings"].get("overlap"):
             otherwise = "If clients wait for each reply, use --no-overlap."
-            if needed := _connections_needed(row):
+            if needed := connections_needed(row):
                 otherwise = (
                     f"Clients that wait for each reply, as in Python, PHP or Ruby, would miss the aim: they need about "
                     f"{needed:,.0f} connections, and have {row['clients']:,}. Try --no-overlap with more --clients."
@@ -39,7 +42,7 @@ def about_aim(result: dict[str, Any]) -> Iterator[str]:
             yield f"That holds if requests overlap on a connection. {otherwise}"
 
 
-def _connections_needed(row: Row) -> float:
+def connections_needed(row: Row) -> float:
     """Return how many connections the rate needs without overlap (Little's law); 0 if the load may have enough."""
     needed = row["rate"] * row.get("p50_ms", 0) / 1000 / row.get("depth", 1)
     # A client that waits is in step with the syncs, so its requests may take half as long.
@@ -54,14 +57,24 @@ def answer(result: dict[str, Any]) -> str:
     word, verb = ANSWERS[row["is_kept"]]
     aim = f"{row['rate']:,.0f} requests/s with a p99 of {result['settings']['p99_ms']:,g} ms"
     doubts = ["the replay is unlike its traffic"] * is_unlike(result)
-    if not row["is_kept"] and _machine_share(window := _last_window(row)) >= MACHINE_SHARE:
+    doubts += ["the capture knows no pipelines"] * lacks_round_trips(result)
+    if row["is_kept"] is False and "limited_by" in row:
+        aim += f", with only {row['clients']:,} clients that wait for their replies"
+    if not row["is_kept"] and machine_share(window := last_window(row)) >= MACHINE_SHARE:
         doubts.append("the machine's processors were all busy" if is_crowded(window) else "the machine has paused")
     elif not row["is_kept"] and _contention(result, window):
         doubts.append("the machine was busy")
     if row["is_kept"] and result["settings"].get("overlap"):
         aim += ", if requests overlap on a connection"
-        aim += "; No if each waits for a reply" * bool(_connections_needed(row))
+        aim += "; No if each waits for a reply" * bool(connections_needed(row))
     return f'{word}: "{row["fsync"]}" {verb} {aim}' + f" (uncertain: {', and '.join(doubts)})" * bool(doubts)
+
+
+def _has_too_few_clients(row: Row, settings: dict[str, Any]) -> bool:
+    """Return whether each client had to wait all the time, so that the rate is theirs, and no limit of the cell."""
+    found = row.get("long_window", row)
+    is_short = row["is_kept"] is False and "served_p99_ms" in found and found["rps"] < SHORTFALL * row["rate"]
+    return is_short and not settings.get("overlap") and ("limited_by" in row or "overlapping_window" not in row)
 
 
 def _cure(row: Row) -> str:
@@ -73,11 +86,13 @@ def _cure(row: Row) -> str:
     return "Give the generator an idle processor, or more --threads." * (row.get("limited_by") == "generator")
 
 
-def _last_window(row: Row) -> Row:
+def last_window(row: Row) -> Row:
+    """Return the window that has decided a row."""
     return dict(row.get("overlapping_window") or row.get("long_window") or row)
 
 
-def _machine_share(window: Row) -> float:
+def machine_share(window: Row) -> float:
+    """Return the share of the slow requests that were next to a pause of the machine."""
     return float(window.get("paused_requests", 0) / max(1, window.get("slow_requests", 0)))
 
 
@@ -95,17 +110,21 @@ def _contention(result: dict[str, Any], window: Row) -> str:
     return busy_remark(result) if "machine" in result else ""
 
 
-def about_tail(result: dict[str, Any]) -> Iterator[str]:
-    """Yield whose fault the miss of the advised policy is: that of its aim, or of the next rate above its highest."""
+def first_miss(result: dict[str, Any]) -> Row | None:
+    """Return the miss of the advised policy: that of its aim, or of the next rate above its highest."""
     advice = result["advice"]
     kept = advice.get("highest_rates", {}).get(policy := advice.get("fsync"), 0)
     rows = [*advice.get("aim", ()), *result.get("rate_rows", ())]
     missed = [row for row in rows if row["fsync"] == policy and not row.get("is_kept") and row["rate"] > kept]
-    if not missed:
+    return min(missed, key=lambda row: row["rate"], default=None)
+
+
+def about_tail(result: dict[str, Any]) -> Iterator[str]:
+    """Yield whose fault the first miss is."""
+    if (row := first_miss(result)) is None:
         return
-    row = min(missed, key=lambda row: row["rate"])
-    window, where = _last_window(row), f'At {row["rate"]:,.0f}/s under "{row["fsync"]}"'
-    share = _machine_share(window)
+    window, where = last_window(row), f'At {row["rate"]:,.0f}/s under "{row["fsync"]}"'
+    share = machine_share(window)
     is_of_machine = share >= MACHINE_SHARE and 100 * window["slow_requests"] > window["samples"]
     if is_of_machine and is_crowded(window):
         yield (
@@ -122,25 +141,30 @@ def about_tail(result: dict[str, Any]) -> Iterator[str]:
             + " The others alone would miss the aim, too."
             * (100 * rest > window["samples"])
         )
+    elif "limited_by" in row:
+        if not result["advice"].get("aim"):
+            yield f"{where}, the requests waited in the generator, so the cell may keep more. {_cure(row)}"
     elif row.get("is_kept") is False and (why := _contention(result, window)):
         yield f"{where}, the cause is unclear, since {why}. Measure on an idle machine, or with more processors."
     elif row.get("is_kept") is False and window.get("slow_requests"):
         yield f"{where}, the cell is to blame: this machine's own pauses explain {share:.0%} of the slow requests."
-    elif "limited_by" in row and not advice.get("aim"):
-        yield f"{where}, the requests waited in the generator, so the cell may keep more. {_cure(row)}"
 
 
-def _evidence(row: Row, p99_ms: float) -> str:
+def _evidence(row: Row, settings: dict[str, Any]) -> str:
+    found, p99_ms = row.get("long_window", row), settings["p99_ms"]
+    if _has_too_few_clients(row, settings):
+        return (
+            f"{row['clients']:,} clients that wait for their replies reach only {found['rps']:,.0f} a second. From "
+            f"their sending on, requests had a p99 of {ms_text(found['served_p99_ms'])}"
+        )
     if "limited_by" in row:
-        own = row.get("long_window", row)
         waited = "for a free connection" if row["limited_by"] == "connections" else "for the generator itself"
-        text = f"its p99 was {p99_text(own)}, but the requests waited {waited}"
+        text = f"its p99 was {p99_text(found)}, but the requests waited {waited}"
         if row["limited_by"] == "connections" and "overlapping_window" in row:
             text += f", and when they overlapped it was {p99_text(row['overlapping_window'])}"
         return text
     if row["is_kept"] is None:
         return "there are too few samples for a p99, so use more --rounds or --seconds"
-    found = row.get("long_window", row)
     if found.get("repeats"):
         return "the master changed while it was measured"
     text = f"it answered {found['rps']:,.0f} a second with a p99 of {p99_text(found)}"
@@ -149,6 +173,22 @@ def _evidence(row: Row, p99_ms: float) -> str:
     if found is row and "samples" in row and not has_samples(99, row["samples"]):  # the table shows no p99 then
         text += f", but that is from only {row['samples']:,.0f} requests, so use more --rounds or --seconds"
     return text
+
+
+def keeping_pace(result: dict[str, Any]) -> list[Row]:
+    """Return the rows of the aim that have answered its rate. The latency of the others is that of their backlog."""
+    return [row for row in result["advice"].get("aim", ()) if row.get("rps", 0) >= SHORTFALL * row["rate"]]
+
+
+def about_round_trips(result: dict[str, Any]) -> Iterator[str]:
+    """Yield how long the cell takes for a round trip at the workload's rate, under each policy."""
+    parts = []
+    for row in keeping_pace(result):
+        medians = {kind: shown(row[kind], "p50_ms") for kind in ROUND_TRIPS if kind in row}
+        if times := [f"{ms_text(ms)} if it {ROUND_TRIPS[kind]}" for kind, ms in medians.items() if ms is not None]:
+            parts.append(f'under "{row["fsync"]}", {" and ".join(times)}')
+    if parts:
+        yield f"At the median, the cell adds this to a client's round trip: {'; '.join(parts)}."
 
 
 def about_rates(result: dict[str, Any]) -> Iterator[str]:
@@ -169,4 +209,5 @@ def _highest_text(rows: Sequence[Row], policy: str, rate: float, p99_ms: float) 
     # A reader takes all lower rates for safe, so name one that was not.
     missed = [row["rate"] for row in rows if has_samples(99, row["samples"]) and row["p99_ms"] > p99_ms]
     lower = f" (but {min(missed):,.0f}/s missed it)" if missed and min(missed) < rate else ""
-    return f'{rate:,.0f}/s under "{policy}"{lower}'
+    is_open = any(row["rate"] > rate and row.get("is_kept", False) is None and "limited_by" not in row for row in rows)
+    return f'{rate:,.0f}/s under "{policy}"{lower}' + " (a higher one could not be confirmed)" * is_open

@@ -5,8 +5,11 @@ from collections.abc import Callable, Hashable, Sequence
 from dataclasses import asdict, dataclass
 from typing import Any
 
+from fastpaxos_live.ops.words import size_text
+
 from . import intervals
 from .intervals import Interval
+from .latencies import shown
 from .results import Row
 
 NEAR = 1 / intervals.MARGIN
@@ -23,6 +26,8 @@ class Comparison:
     baseline: Row
     rps: Interval
     p99: Interval
+    p50: Interval | None = None  # only at a fixed rate, where the rates are equal and the latencies decide
+    likely: Interval | None = None  # the ratio that decides, with the narrower interval that the advice has for it
 
     @property
     def gains(self) -> set[int]:
@@ -33,11 +38,17 @@ class Comparison:
     def verdict(self) -> str:
         """The measurable differences, as text."""
         words = ["", "faster", "slower"][self.rps.sign], ["", "higher p99", "lower p99"][self.p99.sign]
-        return ", ".join(filter(None, words)) or EQUAL
+        median = ["", "higher p50", "lower p50"][self.p50.sign] if self.p50 else ""
+        has_p99 = all(shown(row, "p99_ms") is not None for row in (self.row, self.baseline))
+        return ", ".join(filter(None, (words[0], median, words[1] * has_p99))) or EQUAL
 
     def entry(self) -> dict[str, Any]:
         """Return the comparison as a part of its row."""
-        ratios = {"rps": asdict(self.rps), "p99": asdict(self.p99)}
+        ratios: dict[str, Any] = {"rps": asdict(self.rps), "p99": asdict(self.p99)}
+        ratios |= {"p50": asdict(self.p50)} if self.p50 else {}
+        if self.likely and self.likely.is_sure:
+            words = ("alike", "higher", "lower") if self.p50 else ("alike", "faster", "slower")
+            ratios["likely"] = words[self.likely.sign]
         return {"baseline": setting_text(self.baseline), **ratios, "verdict": self.verdict, "is_sure": self.rps.is_sure}
 
 
@@ -47,7 +58,7 @@ def compare(rows: Sequence[Row], default: Limits) -> list[Comparison]:
     Within an fsync policy the baseline has the default limits, or else the first ones. Its own baseline is that of the
     first policy. A repeated setting is compared with its first occurrence.
     """
-    pairs = []
+    pairs, count = [], comparisons_in(rows)
     for table in _groups(rows, lambda row: (_core(row), load_text(row))).values():
         policies = _groups(table, lambda row: row["fsync"])
         first = _baseline(policies[table[0]["fsync"]], default)
@@ -56,10 +67,25 @@ def compare(rows: Sequence[Row], default: Limits) -> list[Comparison]:
             if row is not first:
                 pairs.append((table, row, first if row is baseline else baseline))
 
-    def ratio(table: list[Row], row: Row, baseline: Row, key: str) -> Interval:
-        return intervals.ratio_of_rows(table, key, table.index(row), table.index(baseline), 2 * len(pairs))
+    def compared(table: list[Row], row: Row, baseline: Row) -> Comparison:
+        def ratio(key: str, comparisons: int = count) -> Interval:
+            return intervals.ratio_of_rows(table, key, table.index(row), table.index(baseline), comparisons)
 
-    return [Comparison(*pair[1:], ratio(*pair, "rps"), ratio(*pair, "p99_ms")) for pair in pairs]
+        p50 = ratio(median_key(row)) if row.get("rate") else None
+        likely = ratio(median_key(row) if p50 else "rps", min(count, intervals.DECIDING))
+        return Comparison(row, baseline, ratio("rps"), ratio("p99_ms"), p50, likely)
+
+    return [compared(*pair) for pair in pairs]
+
+
+def median_key(row: Row) -> str:
+    """Return the key of the median by which settings are compared at a rate: that of the writes, beside reads."""
+    return "write_p50_ms" if "write_p50_ms" in row else "p50_ms"
+
+
+def comparisons_in(rows: Sequence[Row]) -> int:
+    """Return how many intervals share the risk: two for each row that has a baseline."""
+    return 2 * max(1, len(rows) - len({(_core(row), load_text(row)) for row in rows}))
 
 
 @dataclass(frozen=True)
@@ -147,7 +173,7 @@ def choose(rows: Sequence[Row], default: Limits) -> list[Choice]:
 def setting_text(row: Row) -> str:
     """Return the setting of a row, without its core."""
     window = f", window {row['window']}" if row["window"] else ""
-    return f"{row['fsync']}, {row['batch_bytes'] / 1024:g} KiB{window}{more_text(row)}{' (again)' * row.get('copy', 0)}"
+    return f"{row['fsync']}, {size_text(row['batch_bytes'])}{window}{more_text(row)}{' (again)' * row.get('copy', 0)}"
 
 
 def more_text(row: Row) -> str:

@@ -3,12 +3,13 @@
 from collections.abc import Callable, Sequence
 from statistics import quantiles
 
-from .choice import load_text, setting_text
-from .figures import Axis, Lines, Series
+from .choice import load_text, median_key, setting_text
+from .figures import SERIES_MAX, Axis, Lines, Series
 from .latencies import shown
 from .results import Row
 
 RATE = Axis("requests/s", log=True)
+P50 = Axis("p50 in ms", log=True)
 P99 = Axis("p99 in ms", log=True)
 
 
@@ -39,15 +40,22 @@ def by_load(rows: Sequence[Row], baseline: Row) -> list[list[Lines]]:
     return [_pair("sweep-loads", "by load", mine, place, Axis("clients x pipeline"), loads)]
 
 
-def by_offered_rate(rows: Sequence[Row]) -> list[list[Lines]]:
-    """Return p50 and p99 against the rate that was offered."""
+def by_offered_rate(rows: Sequence[Row], aim_ms: float | None = None) -> list[list[Lines]]:
+    """Return p50 and p99 against the rate that was offered. The latter has the long windows, which decide."""
     if not rows:
         return []
     x, where = Axis("requests/s offered", from_zero=True), f"by offered rate, {load_text(rows[0])}"
+    medians, tails = (_series(rows, lambda row: row["rate"], key) for key in ("p50_ms", "p99_ms"))
+    for look, policy in enumerate(dict.fromkeys(row["fsync"] for row in rows)):
+        if mine := [row for row in rows if row["fsync"] == policy and "long_window" in row]:
+            rates, times = [row["rate"] for row in mine], [shown(row["long_window"], "p99_ms") for row in mine]
+            texts = ["kept" if row["is_kept"] else "not kept" for row in mine]
+            hollow = look, SERIES_MAX + look
+            tails.append(Series(f"{policy}, long window", rates, times, texts, look=hollow, is_joined=False))
     return [
         [
-            Lines(f"sweep-rates-{name}", f"{name} {where}", _series(rows, lambda row: row["rate"], f"{name}_ms"), x, y)
-            for name, y in (("p50", Axis("p50 in ms", log=True)), ("p99", P99))
+            Lines("sweep-rates-p50", f"p50 {where}", medians, x, P50),
+            Lines("sweep-rates-p99", f"p99 {where}", tails, x, P99, aim=aim_ms),
         ]
     ]
 
@@ -59,9 +67,12 @@ def _panel(row: Row) -> str:
 def _pair(
     name: str, where: str, rows: Sequence[Row], place: Callable[[Row], float], x: Axis, labels: Sequence[str] = ()
 ) -> list[Lines]:
+    first = "rps", "Throughput", RATE
+    if rows[0].get("rate"):  # all settings have that throughput
+        first = (key := median_key(rows[0])), "p50" if key == "p50_ms" else "p50 of writes", P50
     return [
         Lines(f"{name}-{key}", f"{title} {where}", _series(rows, place, key), x, y, x_labels=labels)
-        for key, title, y in (("rps", "Throughput", RATE), ("p99_ms", "p99", P99))
+        for key, title, y in (first, ("p99_ms", "p99", P99))
     ]
 
 

@@ -23,6 +23,8 @@ INK, GRID = "#22262A", "#E4E7EA"
 FONT = "system-ui, -apple-system, Segoe UI, Roboto, Helvetica, Arial, sans-serif"
 SERIES_MAX = len(COLOURS)  # readers can't distinguish more: the others are muted
 TICKS_MAX = 7  # of a logarithmic axis, for a narrow screen
+LOG_SPAN_MIN = 5.0  # of a logarithmic axis; a shorter one would put near values at opposite ends
+LOG_MARGIN = 1.15
 LABEL_COLUMNS = 26
 DASHES = (("solid", "-"), ("dash", "--"), ("dot", ":"), ("dashdot", "-."))  # for plotly and for matplotlib
 # These series look the same in each figure; others take the remaining looks.
@@ -55,6 +57,7 @@ class Series:
     look: tuple[int, int] | None = None  # the indexes of its colour, and of its dashes and marker; None: its own
     x_ranges: Sequence[tuple[float, float]] = ()  # the interval of each point
     y_ranges: Sequence[tuple[float, float]] = ()
+    is_joined: bool = True  # by a line
 
 
 @dataclass(frozen=True)
@@ -79,6 +82,7 @@ class Lines:
     y: Axis
     stepped: bool = False
     x_labels: Sequence[str] = ()  # names of the points 0, 1, ... instead of numbers
+    aim: Number = None  # a value of y that gets a line
 
 
 @dataclass(frozen=True)
@@ -132,25 +136,44 @@ def _shown(axis: Axis, values: Sequence[Number]) -> list[Number]:
     return [value if _on(axis, value) else None for value in values]
 
 
+def log_span(values: Sequence[Number]) -> tuple[float, float] | None:
+    """Return the ends of a logarithmic axis for these values. It has room for at least two ticks."""
+    if not (known := [value for value in values if value is not None and value > 0]):
+        return None
+    room = max(LOG_MARGIN, math.sqrt(LOG_SPAN_MIN * min(known) / max(known)), (max(known) / min(known)) ** 0.04)
+    return min(known) / room, max(known) * room
+
+
 def log_ticks(values: Sequence[Number]) -> list[float]:
     """Return round numbers for a logarithmic axis: 1, 2 and 5 of each power of ten, fewer for a wide range."""
-    known = [value for value in values if value is not None and value > 0]
-    if not known:
+    if (span := log_span(values)) is None:
         return []
-    low, high = min(known), max(known)
+    low, high = span
     powers = range(math.floor(math.log10(low)), math.ceil(math.log10(high)) + 1)
     for steps, stride in (((1, 2, 5), 1), ((1, 3), 1), ((1,), 1), ((1,), 2), ((1,), 3)):
-        ticks = [step * 10.0**power for power in powers[::stride] for step in steps]
-        ticks = [tick for tick in ticks if low * 0.7 <= tick <= high * 1.4]
+        ticks = [step * 10.0**power for power in powers if power % stride == 0 for step in steps]
+        ticks = [tick for tick in ticks if low <= tick <= high]
         if len(ticks) <= TICKS_MAX:
             break
-    if not any(low <= tick <= high for tick in ticks):  # a plot shows only those near its values
-        ticks = sorted({*ticks, *(float(f"{value:.3g}") for value in (low, high))})
     return ticks
 
 
 def _all(series: Iterable[Sequence[Number]]) -> list[Number]:
     return [value for values in series for value in values]
+
+
+def _reach(figure: Lines, side: str) -> list[Number]:
+    """Return all that the axis "x" or "y" must show."""
+    ends = (ends for series in figure.series for ends in getattr(series, f"{side}_ranges"))
+    return _all([*(getattr(series, side) for series in figure.series), *ends, [figure.aim] * (side == "y")])
+
+
+def _tip(axis: Axis, value: Number) -> str:
+    """Return a value with its quantity, for a tooltip."""
+    if value is None:
+        return ""
+    text = f"{value:,.0f}" if abs(value) >= 100 else f"{value:.3g}" if abs(value) >= 0.001 else f"{value:.4f}"
+    return f"{_plain(axis.title)}: {text}"
 
 
 class TooManySeriesError(ValueError):
@@ -250,7 +273,8 @@ def _plotly_axis(axis: Axis, values: Sequence[Number]) -> dict[str, Any]:
         return {"title": {"text": axis.title}} | ({"rangemode": "tozero"} if axis.from_zero else {})
     ticks = log_ticks(values)
     texts = [short(tick) for tick in ticks]
-    return {"title": {"text": axis.title}, "type": "log", "tickvals": ticks, "ticktext": texts}
+    span = {"range": [*map(math.log10, ends)]} if (ends := log_span(values)) else {}
+    return {"title": {"text": axis.title}, "type": "log", "tickvals": ticks, "ticktext": texts} | span
 
 
 def _legend_room(names: Sequence[str]) -> int:
@@ -265,7 +289,8 @@ def _plotly_dots(go: Any, drawing: Any, figure: Dots) -> int:
         drawing.add_trace(
             go.Scatter(
                 x=_shown(figure.axis, values), y=labels, name=_plain(name), mode="markers", marker=marker,
-                hovertemplate="%{y}<br>%{x:,.4~g}<extra>" + _plain(name) + "</extra>",
+                customdata=[_tip(figure.axis, value) for value in values],
+                hovertemplate="%{y}<br>%{customdata}<extra>" + _plain(name) + "</extra>",
             )
         )  # fmt: skip
     drawing.update_xaxes(**_plotly_axis(figure.axis, _all(figure.values.values())))
@@ -285,17 +310,23 @@ def _plotly_lines(go: Any, drawing: Any, figure: Lines) -> int:
             if found
         }
         hover = "%{text}<br>" if series.texts else ""
+        places = (figure.x_labels[int(x or 0)] if figure.x_labels else _tip(figure.x, x) for x in series.x)
+        tips = [f"{place}<br>{_tip(figure.y, y)}" for place, y in zip(places, series.y, strict=False)]
         drawing.add_trace(
             go.Scatter(
                 x=_shown(figure.x, series.x), y=_shown(figure.y, series.y), name=series.name,
-                text=list(series.texts) or None, mode="lines+markers", showlegend=not series.muted,
+                text=list(series.texts) or None, mode="lines+markers" if series.is_joined else "markers",
+                showlegend=not series.muted, customdata=tips,
                 line={**line, "shape": "hv" if figure.stepped else "linear", "dash": DASHES[dashes][0]}, **errors,
-                marker={"size": 5} if series.muted else {"size": 8, **mark.for_plotly()},
-                hovertemplate=hover + "%{x:,.4~g}, %{y:,.4~g}<extra>%{fullData.name}</extra>",
+                marker={"size": 5} if series.muted else {"size": 8 if series.is_joined else 12, **mark.for_plotly()},
+                hovertemplate=hover + "%{customdata}<extra>%{fullData.name}</extra>",
             )
         )  # fmt: skip
-    drawing.update_xaxes(**_plotly_axis(figure.x, _all(series.x for series in figure.series)))
-    drawing.update_yaxes(**_plotly_axis(figure.y, _all(series.y for series in figure.series)))
+    drawing.update_xaxes(**_plotly_axis(figure.x, _reach(figure, "x")))
+    drawing.update_yaxes(**_plotly_axis(figure.y, _reach(figure, "y")))
+    if figure.aim:
+        label = {"text": f"aim: {short(figure.aim)}", "textposition": "start", "yanchor": "bottom"}
+        drawing.add_hline(figure.aim, line={"color": INK, "width": 1, "dash": "dot"}, opacity=1, label=label)
     if figure.x_labels:
         names = [label.replace(" ", "<br>") for label in figure.x_labels]
         ticks = {"tickvals": list(range(len(names))), "ticktext": names}
@@ -313,7 +344,7 @@ def _plotly_heat_map(go: Any, drawing: Any, figure: HeatMap) -> int:
             text=[[short(value) for value in row] for row in figure.values], texttemplate="%{text}",
             zmin=figure.low, zmax=figure.high, colorscale="Cividis", xgap=2, ygap=2,
             colorbar={"title": {"text": figure.unit, "side": "right"}, "thickness": 12, "tickformat": "~s"},
-            hovertemplate=place + f"%{{z:,.4~g}} {figure.unit}<extra></extra>",
+            hovertemplate=place + f"%{{z:,.4~r}} {figure.unit}<extra></extra>",
         )
     )  # fmt: skip
     drawing.update_xaxes(type="category", title={"text": figure.x_title})
@@ -386,6 +417,8 @@ def _png_axis(axes: Any, side: str, what: Axis, values: Sequence[Number]) -> Non
     if what.log:
         ticks = log_ticks(values)
         axes.set(**{f"{side}scale": "log"})
+        if ends := log_span(values):
+            axes.set(**{f"{side}lim": ends})
         getattr(axes, f"set_{side}ticks")(ticks, [short(tick) for tick in ticks])
         getattr(axes, f"set_{side}ticks")([], minor=True)
     elif what.from_zero:
@@ -410,7 +443,7 @@ def _png_dots(drawing: Any, axes: Any, figure: Dots) -> None:
 
 def _png_lines(drawing: Any, axes: Any, figure: Lines) -> None:
     for series, mark, dashes in _curves(figure):
-        style = mark.for_png() | {"zorder": 3, "linestyle": DASHES[dashes][1]}
+        style = mark.for_png() | {"zorder": 3, "linestyle": DASHES[dashes][1] if series.is_joined else "none"}
         style |= {"color": MUTED, "linewidth": 1, "zorder": 2} if series.muted else {}
         pairs = zip(series.x, series.y, strict=True)
         points = [(x, y) if _on(figure.x, x) and _on(figure.y, y) else (math.nan, math.nan) for x, y in pairs]  # a gap
@@ -419,11 +452,13 @@ def _png_lines(drawing: Any, axes: Any, figure: Lines) -> None:
             errors = _errors(series.y, series.y_ranges), _errors(series.x, series.x_ranges)
             axes.errorbar(xs, ys, *errors, fmt="none", ecolor=style["color"], elinewidth=0.8, alpha=0.45)
         axes.plot(
-            xs, ys, label=None if series.muted else series.name, markersize=5,
+            xs, ys, label=None if series.muted else series.name, markersize=5 if series.is_joined else 9,
             drawstyle="steps-post" if figure.stepped else "default", **style,
         )  # fmt: skip
-    _png_axis(axes, "x", figure.x, _all(series.x for series in figure.series))
-    _png_axis(axes, "y", figure.y, _all(series.y for series in figure.series))
+    if figure.aim:
+        axes.axhline(figure.aim, color=INK, linewidth=1, linestyle=":", label="the aim")
+    _png_axis(axes, "x", figure.x, _reach(figure, "x"))
+    _png_axis(axes, "y", figure.y, _reach(figure, "y"))
     if figure.x_labels:
         axes.set_xticks(range(len(figure.x_labels)), [label.replace(" ", "\n") for label in figure.x_labels])
     axes.grid(color=GRID, zorder=0)

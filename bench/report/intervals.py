@@ -12,6 +12,7 @@ from typing import Any
 import numpy as np
 
 RISK = 0.01  # that a run calls any two equal settings different, however many comparisons it makes
+DECIDING = 10  # about so many of those can change a sweep's advice, which shares RISK among only them
 MARGIN = 1.05  # a smaller ratio is no difference, even if it is certain
 UNSURE = 1.25  # an interval that reaches so far from 1 does not show that two settings are alike
 TRIMMED_ROUNDS_MIN = 8
@@ -44,6 +45,11 @@ class Interval:
     def is_in_each_round(self) -> bool:
         """For a ratio: whether each of several rounds has it far from 1. Too few of them give no sign even then."""
         return bool(self.of_rounds) and (self.of_rounds[0] > UNSURE or self.of_rounds[1] < 1 / UNSURE)
+
+    @property
+    def is_known(self) -> bool:
+        """For a ratio: whether it is more than noise, so that a sentence may quote it."""
+        return self.is_sure or self.is_in_each_round
 
     def at(self, value: float) -> Interval:
         """Return the interval with another estimate, and widened to hold it."""
@@ -99,9 +105,9 @@ def _ratio(table: Sequence[Sequence[float]], this: int, that: int, comparisons: 
 
 
 def ratio_of_rows(rows: Sequence[Mapping[str, Any]], key: str, this: int, that: int, comparisons: int) -> Interval:
-    """Return `ratio` for a figure of two rows. A p99 has that of all requests, which no round's stall escapes."""
+    """Return `ratio` for a figure of two rows. A percentile has that of all requests, so no stall escapes it."""
     found = ratio([row[f"{key}_of_rounds"] for row in rows], this, that, comparisons)
-    is_merged = key == "p99_ms" and "samples" in rows[this]
+    is_merged = key.endswith(("p50_ms", "p99_ms")) and "samples" in rows[this]
     return found.at(rows[this][key] / rows[that][key]) if is_merged else found
 
 
@@ -115,6 +121,11 @@ def _trimmed(differences: np.ndarray, this: int, comparisons: int) -> Interval:
     error = math.sqrt(max(variances[this], np.median(variances)) * rounds) / kept
     freedom = (kept - 1) * min(2, rows)
     return _around(ordered[this, cut : rounds - cut].mean(), student(RISK / comparisons, freedom) * error)
+
+
+def ratio_text(value: float) -> str:
+    """Return a ratio, with the same digits in a table and in a sentence."""
+    return f"{value:,.0f}" if value >= 10 else f"{value:.2f}" if value >= 0.01 else f"{value:.3f}"
 
 
 def spread_text(value: float, high: float | None) -> str:

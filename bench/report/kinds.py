@@ -13,8 +13,8 @@ from fastpaxos_live.ops.profile.labels import stage_label
 from fastpaxos_live.ops.words import size_text
 
 from . import curves as curves_of
-from . import latencies, likeness, paper, seconds
-from .aims import about_aim, about_rates, about_tail
+from . import latencies, leases, likeness, paper, seconds
+from .aims import about_aim, about_rates, about_round_trips, about_tail
 from .choice import all_rows, more_text
 from .figures import SERIES_MAX, Axis, Dots, Figure, Lines, Number, Series, short
 from .machine import busy_remark, emulation
@@ -272,7 +272,8 @@ def _sweep_points(result: Result) -> dict[str, Number]:
 def advice_sentences(result: Result) -> list[str]:
     """Return all sentences of a sweep's advice."""
     has_aim, tail = bool(result["advice"].get("aim")), [*about_tail(result)]
-    sentences = [*about_aim(result), *tail * has_aim, *likeness.sentences(result), *result["advice"]["sentences"]]
+    sentences = [*about_aim(result), *tail * has_aim, *likeness.sentences(result), *about_round_trips(result)]
+    sentences += [*result["advice"]["sentences"], *leases.sentences(result)]
     sentences += [result["advice"].get("result"), *about_rates(result), *tail * (not has_aim)]
     if any(control.get("differs") for control in result.get("controls", ())):
         sentences.append("The control differed from an equal setting, so doubt all small differences of this run.")
@@ -315,8 +316,9 @@ def sweep_panels(result: Result, core: str = "") -> list[list[Lines]]:
     if "batch_rows" not in result:  # a result of a release
         return batch_curves(plain)
     baseline = next((row for row in plain if "versus" not in row), plain[0])
+    aim_ms = number(inner(result, "settings", "p99_ms"))
     by_size, by_load = curves_of.by_batch_size(rows), curves_of.by_load(plain, baseline)
-    return [*by_size, *batch_curves(plain), *by_load, *curves_of.by_offered_rate(offered)]
+    return [*by_size, *batch_curves(plain), *by_load, *curves_of.by_offered_rate(offered, aim_ms)]
 
 
 def batch_curves(rows: Sequence[Row]) -> list[list[Lines]]:
@@ -709,7 +711,8 @@ KINDS = {
         "pause in ms", False, _move_points, _tables, _move_figures,
     ),
     "sweep": Kind(
-        "Sweep", "Batch limits, fsync policy and I/O threads under many loads.",
+        "Sweep", "Batch limits, fsync policy and I/O threads under many loads. The load 50x16 has 50 clients with 16 "
+        "requests in flight each. Whiskers span the middle half of the rounds, unless a title says otherwise.",
         "requests/s", True, _sweep_points, _tables, _sweep_figures,
     ),
     "load": Kind(

@@ -22,8 +22,12 @@ def shown(row: Row, key: str) -> float | None:
 
 def p99_text(row: Row) -> str:
     """Return the p99 of a row for a sentence."""
-    ms = row["p99_ms"]
-    return "over " * ("p99_ms" in row.get("bounds", ())) + (f"{ms:,.0f} ms" if ms >= 100 else f"{ms:.3g} ms")
+    return "over " * ("p99_ms" in row.get("bounds", ())) + ms_text(row["p99_ms"])
+
+
+def ms_text(ms: float) -> str:
+    """Return a time for a sentence, with no more digits than a table has."""
+    return f"{ms:,.0f} ms" if ms >= 100 else f"{round(ms, 2):.3g} ms"
 
 
 def latency_notes(rows: Sequence[Row], keys: Iterable[str]) -> Iterator[str]:

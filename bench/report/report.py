@@ -2,6 +2,7 @@
 
 import math
 import os
+import re
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
 from html import escape
@@ -28,6 +29,10 @@ from .machine import beside, build, busy_remark, emulation, place, rival_version
 from .tables import parts_of
 
 TITLE = "fastpaxos_live: benchmarks"
+TERMS = (
+    "A replica runs one of two cores: <i>compiled</i> is the one in Cython that users get, and <i>reference</i> its "
+    "twin in plain Python. p50 and p99 are the times within which half and 99 % of the requests were answered."
+)
 PAGE, FIGURES = "report.html", "figures"
 NEEDED = ("plotly", "matplotlib")
 RUNS_MAX = 8  # columns that keep a table of runs readable; it has the newest runs
@@ -174,9 +179,10 @@ def machine_line(result: Result) -> str:
     def fact(name: str) -> str:
         return figure_text(facts.get(name))
 
+    cython = f", Cython {fact('cython')}" * (facts.get("cython", "unknown") != "unknown")  # a wheel runs without it
     return (
         f"{fact('processors')} x {fact('processor')}, {bytes_text(facts.get('memory_bytes'))}, {fact('system')}, "
-        f"{fact('file_system')}; Python {fact('python')}, Cython {fact('cython')}, uvloop {fact('uvloop')}; "
+        f"{fact('file_system')}; Python {fact('python')}{cython}, uvloop {fact('uvloop')}; "
         f"fastpaxos_live {fact('fastpaxos_live')}{build(result)}"
     )
 
@@ -263,7 +269,7 @@ def _page(runs: dict[str, list[Result]]) -> Iterator[str]:
     yield f"<title>{escape(TITLE)}</title>\n<style>{STYLE}</style>\n"
     yield f"<script>{get_plotlyjs()}</script>\n</head>\n<body>\n<header>\n<h1>{escape(TITLE)}</h1>\n"
     yield f"<p>Newest run: {escape(run_name(newest))}</p>\n"
-    yield f'<p class="quiet">{escape(machine_line(newest))}</p>\n<nav>'
+    yield f'<p class="quiet">{escape(machine_line(newest))}</p>\n<p class="quiet">{TERMS}</p>\n<nav>'
     for at, name in enumerate(runs):
         yield f'<a href="#kind-{at}">{escape(kind_of(name).title)}</a>'
     yield "</nav>\n</header>\n<main>\n"
@@ -281,7 +287,7 @@ def _page(runs: dict[str, list[Result]]) -> Iterator[str]:
 def _section(name: str, runs: Sequence[Result], usual: str) -> Iterator[str]:
     """Yield the newest run of a kind, the comparison of runs, and then each earlier run."""
     kind = kind_of(name)
-    yield f"<h2>{escape(kind.title)}</h2>\n<p>{escape(kind.about)}</p>\n"
+    yield f"<h2>{escape(kind.title)}</h2>\n<p>{_with_code(kind.about)}</p>\n"
     yield from _run(kind, runs, usual)
     if len(runs) > 1:
         yield from _runs(name, kind, runs)
@@ -321,7 +327,7 @@ def _run(kind: Kind, runs: Sequence[Result], usual: str, suffix: str = "") -> It
     settings = Table("Settings of this run", ["setting", "value"], list(_settings(run).items()), folded=True)
     for part in (*kind.tables_of_runs(runs), *(parts_of(run) or kind.tables(run)), settings):
         if isinstance(part, str):
-            yield f'<p class="quiet">{escape(part)}</p>\n'
+            yield f'<p class="quiet">{_with_code(part)}</p>\n'
         elif suffix or part.title != "Advice":  # that of the newest run heads the page
             yield from _table(part)
 
@@ -352,6 +358,10 @@ def _runs(name: str, kind: Kind, runs: Sequence[Result]) -> Iterator[str]:
         yield from _table(Table("These runs differ in machine or versions", ["run", "machine"], rows))
 
 
+def _with_code(text: str) -> str:
+    return re.sub("`([^`]+)`", r"<code>\1</code>", escape(text))
+
+
 def _table(table: Table) -> Iterator[str]:
     if not table.rows:
         return
@@ -364,6 +374,6 @@ def _table(table: Table) -> Iterator[str]:
     yield f"<div class=wide><table{' class=prose' if table.prose else ''}><tr>"
     yield "".join(f"<th{style[at]}>{escape(column)}" for at, column in enumerate(columns))
     for row in rows:
-        yield "\n<tr>" + "".join(f"<td{style[at]}>{escape(cell)}" for at, cell in enumerate(row))
+        yield "\n<tr>" + "".join(f"<td{style[at]}>{_with_code(cell)}" for at, cell in enumerate(row))
     code = f"<pre class=wide>{escape(table.code)}</pre>\n" if table.code else ""
     yield f"\n</table></div>\n{code}" + ("</details>\n" if table.folded else "")

@@ -9,14 +9,16 @@ from rich.console import Console
 
 from ..places import BUILD, program
 from ..systems import distance
-from . import choice, intervals, likeness
+from . import choice, grounds, intervals, likeness
 from .aims import answer, is_crowded
+from .intervals import ratio_text
 from .kinds import advice_table, bytes_text
 from .latencies import FLAWS, latency_notes, latency_text
 from .results import Row
 from .tables import Parts, Printer, Table, print_notes
 
 WIDE_COLUMNS = 110  # a narrower terminal gets the ratios without their intervals
+TIMES = {"p50_ms": "p50 ms", "write_p50_ms": "p50 ms\nof writes", "p99_ms": "p99 ms"}
 COUNTED = {"batch_operations": "writes\na batch", "syncs_per_s": "syncs\n/s"}
 
 
@@ -29,7 +31,7 @@ def tables(result: dict[str, Any], is_wide: bool = True, explains: bool = True) 
         yield _table(sorted(mine, key=lambda row: policies.index(row["fsync"])), is_wide)
     if result.get("rate_rows"):
         yield _rates_table(result["rate_rows"])
-    yield from (*likeness.tables(result), *distance.lines(result))
+    yield from (*grounds.tables(result), *likeness.tables(result), *distance.lines(result))
     yield from _method(result) if explains else ["--explain also prints how these figures were measured"]
     yield from _notes(result)
     if not (advice := advice_table(result)):  # a result of a release
@@ -58,6 +60,7 @@ def _method(result: dict[str, Any]) -> Iterator[str]:
         f"loads: clients x requests under way on each; {settings['replicas']} replicas; all requests of rounds of at "
         f"least {settings['seconds']:g} s \N{PLUS-MINUS SIGN} the rounds' deviation; clearly slower rows have fewer"
     )
+    yield "probably: clear to the advice, which makes fewer comparisons than the tables, but not to these"
     if controls:
         ratios = sorted(control["rps"]["value"] for control in controls)
         span = " to ".join(dict.fromkeys(f"{ratio:.2f}" for ratio in (ratios[0], ratios[-1])))
@@ -83,7 +86,8 @@ def _notes(result: dict[str, Any]) -> Iterator[str]:
     rows = [*choice.all_rows(result), *result.get("rate_rows", ())]
     yield from latency_notes(rows, ["p99_ms"])
     if repeats := sum(row.get("repeats", 0) for row in rows):
-        yield f"the master changed in {repeats} windows, which were repeated: the figures lack those pauses"
+        windows = "1 window, which was" if repeats == 1 else f"{repeats} windows, which were"
+        yield f"the master changed in {windows} repeated: the figures lack those pauses"
     yield settings["where"]
 
 
@@ -98,14 +102,19 @@ def _options(result: dict[str, Any]) -> str:
 
 def _table(rows: Sequence[Row], is_wide: bool) -> Table:
     first, rounds = rows[0], max(len(row["rps_of_rounds"]) for row in rows)
-    reach = f" ({bytes_text(first['load_bytes'])} under way)" if "load_bytes" in first and "load" not in first else ""
+    has_reach = first.get("clients") and "load_bytes" in first  # a program's load is unknown
+    reach = f" ({bytes_text(first['load_bytes'])} under way)" if has_reach else ""
     reach += f" at {first['rate']:,.0f} requests/s" if "rate" in first else ""
     title = f"{choice.load_text(first)}{reach}, {first['core']} core, {rounds} round{'s' * (rounds != 1)}"
     counted = {key: heading for key, heading in COUNTED.items() if key in first} | _flaws(rows)
-    versus = "rate against its baseline" if is_wide else "to baseline\n(?: unsure)"
-    table = Table.headed(title, "fsync, batch limit", "requests/s", "p99 ms", *counted.values(), versus)
+    times = {key: heading for key, heading in TIMES.items() if key == "p99_ms" or "rate" in first and key in first}
+    has_medians = any("p50" in row.get("versus", ()) for row in rows)
+    what = grounds.RATIOS[choice.median_key(first) if has_medians else "rps"]
+    versus = f"{what} against its baseline" if is_wide else f"{what} ratio\n(?: unsure)"
+    table = Table.headed(title, "fsync, batch limit", "requests/s", *times.values(), *counted.values(), versus)
     for row in rows:
-        figures = figure(row, "rps", ",.0f"), _percentile(row, "p99_ms"), *(f"{row[key]:,.0f}" for key in counted)
+        rate = f"{row['rps']:,.0f}" if "rate" in row else figure(row, "rps", ",.0f")
+        figures = rate, *(_percentile(row, key) for key in times), *(f"{row[key]:,.0f}" for key in counted)
         table.add_row(choice.setting_text(row), *figures, versus_text(row) if is_wide else _short_versus(row))
     return table
 
@@ -117,12 +126,12 @@ def _flaws(rows: Sequence[Row]) -> dict[str, str]:
 def _rates_table(rows: Sequence[Row]) -> Table:
     title = f"{choice.load_text(rows[0])} at offered rates"
     counted = {"batch_operations": COUNTED["batch_operations"]} | _flaws(rows)
-    times = "p50 ms", "p99 ms", "p99 ms in a\nlong window"
+    times = "p50 ms", "p99 ms", "p99 ms in a\nlong window", "kept"
     table = Table.headed(title, "fsync", "offered/s", "answered/s", *times, *counted.values())
     for row in rows:
         long = latency_text(row["long_window"], "p99_ms", ",.2f") if "long_window" in row else ""
         figures = f"{row['rate']:,.0f}", f"{row['rps']:,.0f}", _percentile(row, "p50_ms"), _percentile(row, "p99_ms")
-        table.add_row(row["fsync"], *figures, long, *(f"{row[key]:,.0f}" for key in counted))
+        table.add_row(row["fsync"], *figures, long, grounds.kept_text(row), *(f"{row[key]:,.0f}" for key in counted))
     return table
 
 
@@ -139,24 +148,21 @@ def _percentile(row: Row, key: str) -> str:
 def _short_versus(row: Row) -> str:
     if not (versus := row.get("versus")):
         return ""
-    rate = intervals.Interval(**versus["rps"])
-    return f"{_ratio(rate.value)}x{'' if rate.is_sure or rate.is_in_each_round else ' ?'}"
+    return grounds.ratio_cell(versus.get("p50", versus["rps"])).removesuffix(" ?" * ("likely" in versus))
 
 
 def versus_text(row: Row) -> str:
     """Return the ratio of a row to its baseline, with its interval and what follows from that."""
     if not (versus := row.get("versus")):
         return "the first baseline"
-    rate = intervals.Interval(**versus["rps"])
+    rate = intervals.Interval(**versus.get("p50", versus["rps"]))
     verdict = "" if versus["verdict"] == choice.EQUAL else versus["verdict"]
     if rate.is_in_each_round and not rate.sign:
-        low, high = map(_ratio, rate.of_rounds)
-        return f"{_ratio(rate.value)}x, and {low} to {high} in its rounds" + f"; {verdict}" * bool(verdict)
+        low, high = map(ratio_text, rate.of_rounds)
+        return f"{ratio_text(rate.value)}x, and {low} to {high} in its rounds" + f"; {verdict}" * bool(verdict)
+    if "likely" in versus and not rate.is_sure:
+        return f"{ratio_text(rate.value)}x, probably {versus['likely']}" + f"; {verdict}" * bool(verdict)
     if rate.low is None or rate.high is None or (rate.high >= 2 * rate.value and not rate.sign):
-        return f"{_ratio(rate.value)}x, which may be noise" + f"; {verdict}" * bool(verdict)
+        return f"{ratio_text(rate.value)}x, which may be noise" + f"; {verdict}" * bool(verdict)
     verdict = verdict or ("alike" if rate.is_sure else "too noisy to tell")
-    return f"{_ratio(rate.value)}x ({_ratio(rate.low)} to {_ratio(rate.high)}) {verdict}"
-
-
-def _ratio(value: float) -> str:
-    return f"{value:.2f}" if value >= 0.01 else f"{value:.3f}"
+    return f"{ratio_text(rate.value)}x ({ratio_text(rate.low)} to {ratio_text(rate.high)}) {verdict}"

@@ -11,7 +11,11 @@ def withheld(row: dict[str, Any]) -> list[str]:
     samples = row.get("samples", row.get("requests") if "paper_rps" in row else None)  # as in table 1 of a release
     if not isinstance(samples, int | float):
         return []
-    return [key for key, percent in PERCENTS.items() if key in row and not has_samples(percent, samples)]
+    keys = [key for key, percent in PERCENTS.items() if key in row and not has_samples(percent, samples)]
+    if "write_p50_ms" in row:  # a round without writes has the median of all rounds, so most must have some
+        writes = row["writing"]["samples"]
+        keys += ["write_p50_ms"] * (not has_samples(50, writes) or writes < 2 * len(row["write_p50_ms_of_rounds"]))
+    return keys
 
 
 def mark(found: Any) -> None:

@@ -77,8 +77,23 @@ class Load:
     @property
     def requests_under_way(self) -> int:
         """The most requests that a batch can get."""
-        least = OVERLAP_CLOSED * self.overlaps
-        return UNKNOWN_BYTES if self.program else max(self.shape.clients * self.shape.depth, least)
+        if self.program:
+            return UNKNOWN_BYTES
+        return max(self.shape.clients * self.as_workload().depth_max, OVERLAP_CLOSED * self.overlaps)
+
+    def round_trips(self) -> dict[str, list[int]]:
+        """Return the numbers of the requests whose round trips are only "reading", and of those that are "writing".
+
+        A closed loop has neither, since its latency is that of its own queue. Nor does a wait for data count.
+        """
+        workload = self.as_workload()
+        found: dict[str, list[int]] = {}
+        pipelines = workload.pipelines()
+        for at, request in enumerate(workload.requests if self.rate else ()):
+            together = pipelines[depth] if (depth := workload.depth_of(request)) > 1 else [request]
+            if not any(one.may_block for one in together):
+                found.setdefault("writing" if any(one.may_write for one in together) else "reading", []).append(at)
+        return found
 
     def as_workload(self) -> Workload:
         """Return the workload with this load's shape, sizes and rate."""

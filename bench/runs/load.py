@@ -1,5 +1,6 @@
 """`python -m bench load`: the project's load generator on any server, or compared with redis-benchmark."""
 
+import secrets
 from collections.abc import Callable, Sequence
 from contextlib import closing
 from dataclasses import replace
@@ -31,6 +32,7 @@ from .beside import contest
 
 SHAPES = (Shape(1, 1), Shape(50, 1), Shape(50, 16), Shape(50, 64))
 COMMANDS = {"SET": 0.0, "GET": 1.0}
+SEED_BITS = 32
 BOTH = ("loadgen", "redis-benchmark")
 
 
@@ -52,6 +54,8 @@ def run_workload(
     """
     check(workload)
     servers = servers_of(addresses, login)
+    if seed is None:  # the server keeps its data, so with the keys of an earlier run all reads would hit
+        seed = secrets.randbits(SEED_BITS)
 
     def measure(say: Callable[[str], None]) -> Measured:
         with closing(Driver(servers, login, seed)) as driver:
@@ -64,7 +68,8 @@ def run_workload(
             before = driver.info() if workload.real else {}
             measured = send(seconds, step_s=by_second.step_s(seconds))
             if workload.real:
-                more["likeness"] = real.compared(workload.real, real.of_replay(before, driver.info(), measured))
+                replay = real.of_replay(before, driver.info(), measured, workload.round_trips())
+                more["likeness"] = real.compared(workload.real, replay)
             return measured
 
     more: dict[str, Any] = {}
@@ -208,6 +213,8 @@ def tables(result: dict[str, Any]) -> Parts:
         + (", so it may be the limit: try --threads" if busy > 0.9 and not settings["rate"] else "")
     )
     yield from latency_notes([*rows, *result.get("timeline", ())], times)
+    if settings.get("seed") is not None:
+        yield f"--seed {settings['seed']} draws the same keys again"
     if "longest_silence_ms" in result:
         yield f"the longest time without a good reply: {result['longest_silence_ms']:,.1f} ms"
     if max(rows[0].get("served_p99_ms", inf), result.get("longest_silence_ms", 0)) < rows[0]["p99_ms"] / 2:

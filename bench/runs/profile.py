@@ -7,7 +7,7 @@ from collections import Counter
 from collections.abc import Iterator, Mapping
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack, contextmanager
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from functools import partial
 from math import ceil
 from pathlib import Path
@@ -24,6 +24,7 @@ from fastpaxos_live.ops.profile.flame import Node
 from fastpaxos_live.ops.profile.labels import function_label, kind_label
 from fastpaxos_live.ops.profile.measure import is_master, measure, summary, work_summary
 from fastpaxos_live.ops.profile.sampling import Sampled, Sampler
+from fastpaxos_live.server.admin.work import script_row
 
 from ..load import driver, generator
 from ..load.errors import LoadError, is_of_failover
@@ -109,7 +110,10 @@ def visit_cell(visit: Visit, load: Load, plan: Plan, console: Console) -> dict[s
 def _result(facts: results.Facts, name: str, load: Load, plan: Plan, counted: dict[str, Any]) -> dict[str, Any]:
     settings = {"row": name, **vars(plan), "workload": load.workload.name if load.workload else ""}
     rows = stages.rows(counted["replicas"][0]) if counted["replicas"] else []
-    return results.result("profile", facts, settings, rows, master=counted["master"], replicas=counted["replicas"])
+    named = (one for one in load.as_workload().requests if one.script and one.name != "script")
+    scripts = {script_row(one.commands[0][1]): one.name for one in named}
+    found = {"master": counted["master"], "replicas": counted["replicas"], "scripts": scripts}
+    return results.result("profile", facts, settings, rows, **found)
 
 
 def _measure(
@@ -187,7 +191,8 @@ def _functions(root: Node) -> list[Row]:
 def tables(result: dict[str, Any], earlier: Mapping[str, Profile] | None = None) -> Parts:
     """Yield the kinds of work, the commands, the stages, and the functions with the most samples."""
     for work in work_tables(by_role(result), earlier) if "replicas" in result else ():
-        yield from_rich(work, f"the loop's time by {work.columns[0].header}")
+        table, names = from_rich(work, f"the loop's time by {work.columns[0].header}"), result.get("scripts", {})
+        yield replace(table, rows=[(names.get(name, name), *cells) for name, *cells in table.rows])
     yield from _details(result)
 
 

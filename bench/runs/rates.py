@@ -6,6 +6,7 @@ from dataclasses import replace
 from typing import Any
 
 from ..report import intervals
+from ..report.aims import SHORTFALL
 from ..report.results import Row
 from . import turns
 from .turns import Measure, Point
@@ -35,6 +36,11 @@ def is_of_generator(row: Row, point: Point, p99_ms: float) -> bool:
     # A stall holds up only one request of each client. But with any clients, all that are due in it would be late.
     has_stalled = 100 * row["rps"] * (row.get("stall_ms", 0) - p99_ms) / 1000 > row.get("samples", 0)
     return not is_in_time(row, p99_ms) and not row.get("repeats") and (is_exhausted or is_served and not has_stalled)
+
+
+def _are_clients_too_few(row: Row, point: Point) -> bool:
+    real = point.load.workload.real if point.load.workload else None
+    return bool(real and real.round_trips) and row["rps"] < SHORTFALL * point.load.rate
 
 
 class Confirmations:
@@ -96,7 +102,8 @@ class Confirmations:
         """Return the row of a point with its long window, and `is_kept`, which is None if that is unknown.
 
         It is also unknown if the row is `limited_by` the "generator", or by its "connections". A window in which the
-        requests overlap settles the latter: if the cell misses the aim there, too, it would with any clients.
+        requests overlap settles the latter: if the cell misses the aim there, too, it would with any clients. So does a
+        capture that knows its clients' pipelines, if those can't reach the rate.
         """
         key = point.setting.fsync, point.load.rate
         row, long, overlapping = point.row(), self._found.get(key), self._overlapping.get(key)
@@ -107,6 +114,8 @@ class Confirmations:
         if is_kept is False and (last.get("is_kept") or self._is_of_generator(last, point)):
             is_free = point.load.overlaps or (overlapping and not overlapping["is_kept"])
             is_kept, row = None, row | {"limited_by": "generator" if is_free else "connections"}
+            if not is_free and _are_clients_too_few(long or row, point):
+                is_kept = False
         windows = {"long_window": long, "overlapping_window": overlapping}
         return row | {"is_kept": is_kept} | {name: window for name, window in windows.items() if window}
 

@@ -5,9 +5,10 @@ One cell serves throughout, and its settings change: first in closed loops, and 
 
 import shutil
 import time
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from contextlib import ExitStack
 from dataclasses import dataclass, field, replace
+from functools import partial
 from math import inf
 from statistics import median
 from typing import Any
@@ -21,7 +22,8 @@ from ..report import advice, choice, intervals, results, sweep_text
 from ..systems import distance, patient
 from ..systems.contestants import CORES, REPLICAS
 from ..systems.guest import RunningCell, Visit
-from . import rates, turns
+from ..systems.policies import MARKED
+from . import leases, rates, turns
 from .grid import BASE, DEFAULT, Grid, Load, Setting
 from .turns import Point, Table
 from .windows import WARM_UP_S, TunedCell, Windows, setting_of, values_of
@@ -61,10 +63,12 @@ class _Sweep:
     offers: Offers | None
     described: dict[str, Any]  # the settings of the result
     where: str = ""  # the arguments that name a running cell
+    core_s: float = 0.0  # that each core is planned to take
     tables: list[Table] = field(default_factory=list)
     offered: list[Table] = field(default_factory=list)
     aimed: list[Point] = field(default_factory=list)  # for a workload with a rate: the advised point of each policy
     more: dict[str, Any] = field(default_factory=dict)  # further keys of the result
+    has_reads: bool = False
     confirmations: rates.Confirmations = field(init=False)
 
     def __post_init__(self) -> None:
@@ -74,8 +78,13 @@ class _Sweep:
     def default(self) -> choice.Limits:
         return tuple(self.grid.base.limits().values())
 
-    def measure(self, cell: Windows, core: str, deadline: float, step: Steps) -> None:
-        """Measure all points of one core, and if it is the first one, the offered rates."""
+    def measure(
+        self, cell: Windows, core: str, deadline: float, step: Steps, leased: Callable[[], Windows] | None = None
+    ) -> None:
+        """Measure all points of one core, and if it is the first one, the offered rates.
+
+        `leased` starts a like cell with leases, which are priced if the load has reads.
+        """
         cell.say, cell.slow_ms = step.rename, self.offers.p99_ms if self.offers else 0.0
         if self.grid.workload and self.grid.workload.real and not self.tables:
             step("comparing the replay with its traffic")
@@ -92,31 +101,41 @@ class _Sweep:
         offers_s = sum(one + 4 * WARM_UP_S for one in policies.values())
         offers_s *= has_offers * len(RATE_SHARES) * min(self.rounds, RATE_ROUNDS)
         long_s = has_aim * sum(2 * rates.long_s(one) for one in policies.values())
-        step.expect(self.rounds * points)
+        leases_s = leases.total_s(seconds) if leased and self.has_reads else 0.0
+        deadline, after_s = deadline - leases_s, max(0.0, step.later_s - self.core_s)  # for further cores
+        step.later_s = after_s + offers_s + long_s / 2 + leases_s  # most long windows need no second try
         turns.take_turns(cell.take, tables, self.rounds, self.seconds, deadline - offers_s - long_s, step)
         seconds = max(self.seconds, *(table.least_s for table in tables))
+        step.later_s -= offers_s
+        heaviest = [max(tables, key=lambda table: table.points[0].load.bytes_under_way)]
         if has_offers:
             self.offered.append(self._offers(tables))
-            step.expect(RATE_ROUNDS * len(self.offered[0].points))
             turns.take_turns(cell.take, self.offered, min(self.rounds, RATE_ROUNDS), seconds, deadline - long_s, step)
         elif has_aim:
-            self.aimed = self._advised([max(tables, key=lambda table: table.points[0].load.bytes_under_way)], tables)
+            self.aimed = self._advised(heaviest, tables)
+        step.later_s = after_s + leases_s
         if has_aim:
-            step.expect(len(policies))
+            step.expect(len(policies), rates.long_s(seconds))
             judged = self.offered[0].finished() if has_offers else self.aimed
             self.confirmations.take(cell.take, judged, seconds, deadline, step)
         self.more["pauses"] = pauses.together([self.more.get("pauses", {}), cell.pauses])
+        if leased and leases_s:
+            step.rename("starting a cell with leases")
+            cells, step.later_s = {"quorum": cell, "lease": leased()}, after_s
+            like = min(self._advised(heaviest, tables) or heaviest[0].points, key=_risk)
+            self.more["leases"] = leases.compare(cells, like, min(self.rounds, leases.ROUNDS), seconds, step)
 
     def _table(self, cell: Windows, core: str, load: Load, step: Steps) -> Table:
         # A first window warms the cell up, and shows the latency, and which limits of the ladder can cut a batch.
         settings = [setting for setting in self.grid.settings(load) if setting.core == core]
         step(f"warming up: {load}")
         first = cell.take(Point(settings[0], load), self.seconds)[0]
+        self.has_reads |= not load.program and leases.has_reads(first)
         usual = first["batch_operations"]
         asked = (self.grid.base.batch_requests, *self.grid.batch_requests)
         settings = [one for one in settings if one.batch_requests in asked or one.batch_requests < BINDING * usual - 1]
         table = Table([Point(setting, load) for setting in settings], self.default)
-        table.least_s = turns.least_s(first)
+        table.least_s = turns.least_s(first, load)
         return table
 
     def _advised(self, among: Sequence[Table], tables: Sequence[Table]) -> list[Point]:
@@ -151,12 +170,16 @@ class _Sweep:
         delay_ms, fsync = self.described["delay_ms"], self.grid.base.fsync
         found = _result(facts, points, self.seconds, delay_ms, self.default, self.where, fsync)
         found["settings"] |= self.described
-        found |= {"controls": controls, "rate_rows": rate_rows, **self.more}
+        found |= {"controls": controls, "rate_rows": rate_rows, "has_reads": self.has_reads, **self.more}
         if self.offers is not None and (rate_rows or self.aimed):
             found["settings"]["p99_ms"] = self.offers.p99_ms
             found["advice"] |= {"highest_rates": rates.highest(rate_rows)} if rate_rows else {}
             found["advice"] |= {"aim": [*map(self.confirmations.judged, self.aimed)]} if self.aimed else {}
         return found
+
+
+def _risk(point: Point) -> tuple[bool, float]:
+    return point.setting.fsync == MARKED, advice.unsynced_ms(point.setting.fsync)
 
 
 def run(
@@ -176,12 +199,16 @@ def run(
     began, cores = time.monotonic(), list(dict.fromkeys(grid.cores))
     _check(grid)
     sweep = _Sweep(grid, rounds, seconds, offers, {"delay_ms": delay_ms})
+    sweep.core_s = _planned_s(grid, rounds, seconds, limit_s) / len(cores)
     with results.workspace() as (directory, facts), results.keeping(lambda: sweep.result(facts)):
         for done, core in enumerate(cores, 1):
-            with ExitStack() as stack, Steps(1 + rounds * len(grid.settings()), console) as step:
+            with ExitStack() as stack, Steps(0, console) as step:
+                step.later_s = sweep.core_s * (len(cores) - done + 1)
                 step(f"{core} core: starting")
-                cell = TunedCell(stack, directory / core, replace(grid.base, core=core), delay_ms)
-                sweep.measure(cell, core, began + limit_s * done / len(cores), step)
+                new_cell = partial(TunedCell, stack, setting=replace(grid.base, core=core), delay_ms=delay_ms)
+                leased = partial(new_cell, directory / core / "leased", reads="lease") if done == 1 else None
+                cell = new_cell(directory / core / "swept")
+                sweep.measure(cell, core, began + limit_s * done / len(cores), step, leased)
             shutil.rmtree(directory / core)
     return sweep.result(facts)
 
@@ -211,13 +238,19 @@ def visit_cell(
             "delay_ms": 0.0,
             "replicas": info["members"],
             "cell": str(info["cell"]),
+            "reads": str(info["reads"]),
             "where": f"the running cell {info['cell']} at {running.address}; the machine below is that of the load",
         }
         where = visit.arguments + " --one-cell" * ("cluster_id" in info)  # only this cell was measured
-        sweep = _Sweep(grid, rounds, seconds, offers, described, where)
-        with results.keeping(lambda: sweep.result(facts)), Steps(rounds * len(grid.settings()), console) as step:
+        sweep = _Sweep(grid, rounds, seconds, offers, described, where, _planned_s(grid, rounds, seconds, limit_s))
+        with results.keeping(lambda: sweep.result(facts)), Steps(0, console) as step:
+            step.later_s = sweep.core_s
             sweep.measure(Windows(stack, running, own, running.prefix), own.core, began + limit_s, step)
     return sweep.result(facts)
+
+
+def _planned_s(grid: Grid, rounds: int, seconds: float, limit_s: float) -> float:
+    return min(limit_s, rounds * seconds * sum(len(grid.settings(load)) for load in grid.loads()))
 
 
 def _check(grid: Grid) -> None:

@@ -57,7 +57,7 @@ class Settings:
     snapshots: bool = True  # also measure the lines with a snapshot ratio while one is taken
     begun: int = SNAPSHOTS  # snapshots in each round
     whole: bool = True  # also measure a whole snapshot, which takes a minute; else its figures are None
-    limit_s: float = inf  # windows are shortened, down to WINDOW_MIN_S, so that the run takes about so long
+    limit_s: float = inf  # windows are shortened, down to WINDOW_MIN_S, and then rounds are left out, to keep this
     file_bytes: int = FILE_BYTES
     delay_ms: float = 0.0
 
@@ -100,18 +100,19 @@ def run(settings: Settings, console: Console) -> dict[str, Any]:
 
 
 def _result(facts: results.Facts, settings: Settings, rows: list[Row]) -> dict[str, Any]:
+    pairs = min((len(row["snapshots"]["rps_with"]) for row in rows if "snapshots" in row), default=0)
     described = {
         "replicas": list(settings.replicas),
         "fsync": "always",
         "database_bytes": min(row["database_bytes"] for row in rows),
         "database_value_bytes": settings.file_bytes,
-        "rounds": settings.rounds,
+        "rounds": min(len(row["rps_of_rounds"]) for row in rows),
         "seconds": round(median(row["seconds"] for row in rows), 2),
         "delay_ms": settings.delay_ms,
         "load": "each worker waits for its answer before it writes again",
         "where": "all processes and the load share this machine; the other core's cell idles meanwhile",
         "latency_of_the_paper": paper.NO_LATENCY,
-        "snapshots": f"median over {2 * settings.begun * settings.rounds} pairs of neighbouring windows; "
+        "snapshots": f"median over {pairs} pairs of neighbouring windows; "
         "in one of a pair, the compiled master writes the first seconds of a snapshot, "
         "which is then cancelled and removed between two windows; "
         + "a whole one: once, until it is read back and the files that it replaces are gone; " * settings.whole
@@ -143,7 +144,9 @@ def _measure_cells(
         runs: Runs = {line: {name: [] for name in cells} for line in settings.lines}
         snapshots: dict[paper.Line, dict[str, Any]] = {}
         earlier, left = len(rows), settings.windows(settings.lines)
-        for _ in range(settings.rounds):
+        for done in range(settings.rounds):
+            if done and time.monotonic() > deadline:  # only a busy machine takes so long
+                break
             for line, of_cores in runs.items():
                 share_s = (deadline - time.monotonic()) / left / (1 + WARM_UP)
                 seconds = min(settings.seconds, max(WINDOW_MIN_S, share_s))
@@ -159,7 +162,7 @@ def _measure_cells(
                         # than the second half. Windows that fill one file do not differ by where they begin.
                         rps = of_cores["compiled"][0]["rps"]
                         seconds = min(SHIPPED["segment_bytes"] / line.value_bytes / rps, 2 * seconds)
-                    snapshots[line] = _measure_snapshots(cells["compiled"], line, settings, seconds, step)
+                    snapshots[line] = _measure_snapshots(cells["compiled"], line, settings, seconds, deadline, step)
                     left -= 4 * settings.begun * settings.rounds
                     rows[earlier:] = _rows(runs, snapshots, replicas, filled)
 
@@ -199,7 +202,7 @@ def _rows(runs: Runs, snapshots: dict[paper.Line, Any], replicas: int, shared: R
 
 
 def _measure_snapshots(
-    cell: Cell, line: paper.Line, settings: Settings, seconds: float, step: Callable[[str], None]
+    cell: Cell, line: paper.Line, settings: Settings, seconds: float, deadline: float, step: Callable[[str], None]
 ) -> dict[str, Any]:
     """Return the ratio of throughput with snapshots to that without, its interval, and figures of a whole one."""
     rates: dict[bool, list[float]] = {True: [], False: []}
@@ -213,7 +216,9 @@ def _measure_snapshots(
 
     # Throughput drifts within seconds, and it is another one after a pause. So each window with a snapshot has a
     # neighbour without, and the load goes on between them. A snapshot lasts many windows, so it is cancelled.
-    for _ in range(settings.rounds):
+    for done in range(settings.rounds):
+        if done and time.monotonic() > deadline:
+            break
         _window(cell, line, WARM_UP * seconds)
         for _ in range(settings.begun):
             measure(False)
@@ -296,7 +301,7 @@ def tables(result: dict[str, Any]) -> Parts:
     yield "Paxos, 3DB: the paper's Chubby of about 2006, on five servers. A range: with and without a snapshot"
     yield f"*: {settings['latency_of_the_paper']}"
     if any(shown(row, key) is None for row in result["rows"] for key in PERCENTS):
-        yield "-: too few writes for that percentile"
+        yield "- or left out: too few writes for that percentile; use more --seconds"
     if slow:
         yield f"the machine had slow minutes: in {slow} of the rows, a round has under half of the best rate"
     if has_snapshots:
@@ -340,9 +345,13 @@ def _ratios(rows: list[Row]) -> Table:
 
 def _latency(rows: list[Row]) -> Table:
     columns = ("compiled\nmean", "\npercentiles", "reference\nmean", "\npercentiles")
-    table = _table("latency, ms; percentiles: p50 / p99 / p99.9", "Paxos*\nmean", *columns)
+    # A percentile that most rows lack would fill the table with dashes.
+    keys = [key for key in PERCENTS if key == "p50_ms" or 2 * sum(bool(shown(row, key)) for row in rows) >= len(rows)]
+    names = " / ".join(f"p{PERCENTS[key]:g}" for key in keys)
+    table = _table(f"latency, ms; percentiles: {names}", "Paxos*\nmean", *columns)
     for compiled, reference in _pairs(rows):
-        table.add_row(*_what(compiled), f"{compiled['paper_mean_ms']:.1f}", *_times(compiled), *_times(reference))
+        times = *_times(compiled, keys), *_times(reference, keys)
+        table.add_row(*_what(compiled), f"{compiled['paper_mean_ms']:.1f}", *times)
     return table
 
 
@@ -361,8 +370,8 @@ def _snapshots(rows: list[Row]) -> Table:
     return table
 
 
-def _times(row: Row) -> tuple[str, str]:
-    return f"{row['mean_ms']:.2f}", " / ".join(latency_text(row, key, ".2f") for key in PERCENTS)
+def _times(row: Row, keys: Sequence[str]) -> tuple[str, str]:
+    return f"{row['mean_ms']:.2f}", " / ".join(latency_text(row, key, ".2f") for key in keys)
 
 
 show = Printer(tables)

@@ -24,6 +24,7 @@ from .grid import Load, Setting, row_name
 ROUNDS_MIN = 2  # whatever the time
 SYNCS_MIN = 2  # intervals of a policy that a window spans
 LATENCIES_MIN = 10  # usual latencies of its load that a window spans
+WRITES_MIN = 5  # round trips that may write, in a window at a rate
 WINDOW_MAX_S = 10.0  # to which a window is extended for these
 SLOW = 0.7  # a round in which the control has less than this share of its median rate is called slow
 JUDGED_ROUNDS_MIN = 4  # for that median
@@ -68,7 +69,13 @@ class Point:
         together = generator.joined(self.histograms)
         rps = fmean([run["rps"] for run in self.runs], [one.elapsed_s for one in self.histograms])
         repeats = sum(run.get("repeats", 0) for run in self.runs)
-        more = {"rps": rps, "mean_ms": together.mean_ms, "bounds": together.bounds(), "repeats": repeats}
+        more: Row = {"rps": rps, "mean_ms": together.mean_ms, "bounds": together.bounds(), "repeats": repeats}
+        for name, kinds in self.load.round_trips().items():
+            more[name] = {key: together.of_kinds(kinds).figures()[key] for key in ("p50_ms", "p99_ms", "samples")}
+        if {"reading", "writing"} <= more.keys():  # the median of all may be a read's, which no setting changes
+            whole, kinds = more["writing"]["p50_ms"] or together.percentile_ms(50), self.load.round_trips()["writing"]
+            rounds = [one.of_kinds(kinds).percentile_ms(50) or whole for one in self.histograms]
+            more |= {"write_p50_ms": whole, "write_p50_ms_of_rounds": rounds}
         return {**together.figures(), **more, **pauses.together(self.runs)}
 
     def of_rounds(self, rounds: Sequence[int]) -> Point:
@@ -142,9 +149,11 @@ def window_s(setting: Setting, seconds: float) -> float:
     return max(seconds, min(SYNCS_MIN * interval_s, WINDOW_MAX_S))
 
 
-def least_s(figures: dict[str, float]) -> float:
-    """Return how long a window must be for these latencies. A queue in the generator would only grow with it."""
-    return min(LATENCIES_MIN * min(figures["p50_ms"], figures.get("served_p99_ms", inf)) / 1000, WINDOW_MAX_S)
+def least_s(figures: dict[str, float], load: Load | None = None) -> float:
+    """Return how long a window must be for these latencies, and for some writes of a load at a rate."""
+    usual_ms = min(figures["p50_ms"], figures.get("served_p99_ms", inf))  # a queue in the generator would only grow
+    writes = load.rate * load.as_workload().round_trips()[1] if load and load.rate else 0
+    return min(max(LATENCIES_MIN * usual_ms / 1000, WRITES_MIN / writes if writes else 0), WINDOW_MAX_S)
 
 
 def comparisons_of(tables: Sequence[Table]) -> int:
@@ -157,6 +166,8 @@ def take_turns(
 ) -> None:
     """Measure the points of each load once in each round, until another round would end after the deadline."""
     random = Random()
+    planned = [window_s(point.setting, max(seconds, table.least_s)) for table in tables for point in table.due()]
+    step.expect(_rounds_left(rounds, 0, deadline, sum(planned)) * len(planned), fmean(planned))
     for done in range(1, rounds + 1):
         took_s: dict[int, float] = {}
         for table in tables:
@@ -170,13 +181,16 @@ def take_turns(
                 point.histograms.append(histogram)
                 point.runs.append(figures)
                 if table.least_s:  # the latency of a cold cell, or of a stall, would make all windows long
-                    table.least_s = min(table.least_s, least_s(figures))
+                    table.least_s = min(table.least_s, least_s(figures, point.load))
                 took_s[id(point)] = time.monotonic() - began
             if table.control:
                 table.retire(comparisons_of(tables))
         due = [point for table in tables for point in table.due()]
-        fitting = (deadline - time.monotonic()) / sum(took_s[id(point)] for point in due)
-        left = int(min(rounds - done, max(ROUNDS_MIN - done, fitting)))
-        if left <= 0:
+        round_s = sum(took_s[id(point)] for point in due)
+        if (left := _rounds_left(rounds, done, deadline, round_s)) <= 0:
             break
-        step.expect(left * len(due))
+        step.expect(left * len(due), round_s / len(due))
+
+
+def _rounds_left(rounds: int, done: int, deadline: float, round_s: float) -> int:
+    return int(min(rounds - done, max(ROUNDS_MIN - done, (deadline - time.monotonic()) / round_s)))

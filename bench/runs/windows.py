@@ -99,7 +99,7 @@ class Windows:
         def replay() -> real.Counts:
             cell.load(workload, real.WARM_UP_S, "the comparison")
             before, measured = cell.info(), cell.load(workload, real.CHECK_S, "the comparison")
-            return real.of_replay(before, cell.info(), measured)
+            return real.of_replay(before, cell.info(), measured, workload.round_trips())
 
         return real.compared(counts, cell.at_master("the comparison", replay))
 
@@ -151,6 +151,7 @@ class Windows:
         self.pauses = pauses.together([self.pauses, figures])
         operations, batches = (after[key] - before[key] for key in ("operations_applied", "instance_applied"))
         figures |= {"mean_ms": found.mean_ms, "batch_operations": operations / max(1, batches)}
+        figures["reads"] = after["reads_answered"] - before["reads_answered"]
         if syncs is not None and synced is not None:
             figures["syncs_per_s"] = (synced - syncs) / elapsed_s
         return figures, found
@@ -189,7 +190,9 @@ class Windows:
 class TunedCell(Windows):
     """The sweep's own cell, which takes the setting of each point that is measured. It ends with the stack."""
 
-    def __init__(self, stack: ExitStack, directory: Path, setting: Setting, delay_ms: float) -> None:
+    def __init__(
+        self, stack: ExitStack, directory: Path, setting: Setting, delay_ms: float, reads: str = "quorum"
+    ) -> None:
         # Each replica counts its syncs in memory, since a mapped file on the measured disk would wait for that disk.
         counters = {i: memory_file() for i in range(1, REPLICAS + 1)}
         env = {}
@@ -197,7 +200,7 @@ class TunedCell(Windows):
             stack.callback(os.close, counter)
             os.ftruncate(counter, 8)
             env[i] = build.preloading("count_syncs") | {"FPL_SYNCS": f"/proc/{os.getpid()}/fd/{counter}"}
-        own = new_cell(stack, directory, setting, delay_ms, env=env)
+        own = new_cell(stack, directory, setting, delay_ms, env=env, reads=reads)
         self._sync_counters = {own.ports[i]: counter for i, counter in counters.items()}
         own.start()
         distance.wait_started(own)

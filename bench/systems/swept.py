@@ -167,7 +167,7 @@ class SweptCell:
 
     def load(self, workload: Workload, seconds: float, name: str, slow_ms: float = 0.0) -> Measured:
         """Run a workload for that long, or longer if nothing is answered in that time. `slow_ms` is the driver's."""
-        under_way = workload.shape.clients * workload.shape.depth * workload.longest_bytes()
+        under_way = workload.shape.clients * workload.pipeline_bytes()
         parts: list[Measured] = []
         part_s = min(seconds, PART_S)
         deadline = time.monotonic() + seconds

@@ -147,7 +147,7 @@ def test_a_better_window_is_advised():
 def test_a_noisy_run_keeps_the_defaults_and_says_so(rounds):
     found = advised(curve(300), 0, rounds=rounds, noise=0.5)
     assert (found["batch_bytes"], found["fsync"]) == (M, "always") and "could miss" in found["sentences"][-1]
-    assert ("may be noise" in found["sentences"][0]) == (rounds == 1), "each of two rounds has a quarter of the rate"
+    assert "may be noise" in found["sentences"][0] and "times the rate" not in found["sentences"][0]
 
 
 @pytest.mark.parametrize("windows", [1, 2, 5, 14, 29, 45])
@@ -197,7 +197,7 @@ def test_a_far_lower_p99_is_not_rounded_to_none():
 
 def test_a_noisy_run_at_a_rate_doubts_the_p99_that_decides():
     rows = [point.row() | {"rate": 100} for point in points(curve(300), 0, rounds=2, noise=0.5)]
-    assert "could miss even half the p99" in advice.advise(rows, (M, 0))["sentences"][-1]
+    assert "could miss even half the latency" in advice.advise(rows, (M, 0))["sentences"][-1]
 
 
 @pytest.mark.parametrize("policies", [("always+mark", "always", "never"), ("always+mark", "never")])
@@ -208,7 +208,8 @@ def test_the_synced_mark_gets_its_price_and_is_no_value_of_fsync(policies):
     grid = replace(BYTES, fsync=policies)
     found = advice.advise([point.row() for point in points(rate, 0, grid, noise=0.01)], (M, 0))
     assert 'fsync = "always"\n' in found["toml"] and "mark" not in found["toml"] + found["command"]
-    assert ('"always+mark" has 0.5 times the rate' in " ".join(found["sentences"])) == ("always" in policies)
+    price = re.search(r'"always.mark" has 0.(49|5)[\d. to]+times the rate', " ".join(found["sentences"]))
+    assert bool(price) == ("always" in policies)
 
 
 def test_the_advice_ends_with_a_command_for_what_changes_and_nothing_else():
@@ -232,9 +233,9 @@ def test_only_the_heaviest_load_of_a_quick_sweep_gets_limits_in_requests():
 
 @pytest.mark.parametrize("rate", [0, 100])
 def test_neither_advice_nor_curves_have_a_p99_without_its_samples(rate):
-    rows = [point.row() | {"samples": 499, "rate": rate} for point in points(curve(300), 0)]
+    rows = [point.row() | {"samples": 499, "rate": rate} for point in points(curve(300), 0, noise=0.02)]
     said = " ".join(advice.advise(rows, (M, 0))["sentences"])
-    assert "times the rate" in said and "times the p99" not in said and ("too few samples" in said) == bool(rate)
+    assert f"times the {'median latency' if rate else 'rate'}" in said and "times the p99" not in said
     assert not kinds.sweep_curves(rows)
 
 

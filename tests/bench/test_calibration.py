@@ -167,12 +167,12 @@ def test_a_load_has_more_clients_than_the_soft_limit_of_files(load):
         resource.setrlimit(resource.RLIMIT_NOFILE, limits)
 
 
-def test_progress_never_passes_its_total(monkeypatch):
+def test_progress_goes_on_beyond_the_steps_that_were_planned(monkeypatch):
     monkeypatch.setattr("bench.load.measuring.LINE_EVERY_S", -1)
     with Steps(1, Console(file=(said := io.StringIO()))) as step:
         step("planned")
         step("one more")
-    assert "step 2 of 2: one more" in said.getvalue()
+    assert "step 2: one more" in said.getvalue()
 
 
 @pytest.mark.long

@@ -309,10 +309,10 @@ def test_errors_of_the_command_are_one_line(tmp_path: Path) -> None:
 
 
 def test_ticks_of_a_logarithmic_axis() -> None:
-    assert log_ticks([0.6, None, 44]) == pytest.approx([0.5, 1, 2, 5, 10, 20, 50])
-    assert log_ticks([2, 3]) == pytest.approx([2])
+    assert log_ticks([0.6, None, 44]) == pytest.approx([1, 2, 5, 10, 20, 50])
+    assert log_ticks([1.4, 2.12]) == pytest.approx([1, 2]), "near values have room around them, with two ticks"
     assert log_ticks([1, 10**9]) == pytest.approx([1, 100, 10**4, 10**6, 10**8])
-    assert log_ticks([2410, 2519]) == pytest.approx([2000, 2410, 2520])
+    assert log_ticks([2410, 2519]) == pytest.approx([2000, 5000])
     assert log_ticks([]) == log_ticks([0, None]) == []
 
 

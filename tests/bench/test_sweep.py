@@ -135,10 +135,10 @@ def test_each_setting_differs_from_its_baseline_in_one_respect() -> None:
     grid = sweep.Grid((4096, 1 << 20), (0,), ("always", "never"), (5,), (Shape(1, 1),), twice=True)
     rows = [row(one.batch_bytes, [1, 1], fsync=one.fsync, copy=one.copy) for one in grid.settings()]
     assert {choice.setting_text(one.row): one.entry()["baseline"] for one in choice.compare(rows, DEFAULT)} == {
-        "always, 4 KiB": "always, 1024 KiB",
+        "always, 4 KiB": "always, 1 MiB",
         "always, 4 KiB (again)": "always, 4 KiB",
-        "never, 4 KiB": "never, 1024 KiB",
-        "never, 1024 KiB": "always, 1024 KiB",
+        "never, 4 KiB": "never, 1 MiB",
+        "never, 1 MiB": "always, 1 MiB",
     }
 
 

@@ -2,6 +2,7 @@
 
 import json
 import os
+import re
 import signal
 import subprocess
 import sys
@@ -19,7 +20,7 @@ from tests.kit import ROOT
 from fastpaxos_live.testing import HOST
 
 ONE_SETTING = "--quick --fsync always --batch-requests 0 --rounds 2".split()
-LIMITER_P99_MS = 100
+P99_MS = 100
 
 pytestmark = [pytest.mark.long, pytest.mark.timed]
 
@@ -37,13 +38,34 @@ def test_the_answer_is_what_a_limiter_in_node_achieves_on_one_connection(tmp_pat
             command, variables = command_of("limiter", port, rate, seconds)
             done = subprocess.run(command, cwd=APPS, env=os.environ | variables, capture_output=True, check=True)
             node = json.loads(done.stdout.splitlines()[-1])
-            aim = "--rate", rate, "--p99", LIMITER_P99_MS, "--allow-unconfined", "--json", "--out", tmp_path
+            aim = "--rate", rate, "--p99", P99_MS, "--allow-unconfined", "--json", "--out", tmp_path
             [row] = json.loads(bench("sweep", f"{HOST}:{port}", "--workload", file, *ONE_SETTING, *aim))["advice"][
                 "aim"
             ]
             print(rate, node, {key: row.get(key) for key in ("is_kept", "rps", "p99_ms", "limited_by")})
-            answers[rate] = node["p99_ms"] <= LIMITER_P99_MS, row["is_kept"]
+            answers[rate] = node["p99_ms"] <= P99_MS, row["is_kept"]
     assert answers == {300: (True, True), 5000: (True, True), 200_000: (False, False)}
+
+
+def test_the_answer_is_what_six_workers_achieve_with_their_pipelines(tmp_path):
+    with fresh_redis(tmp_path / "redis") as port, running("scores", port):
+        bench("capture", f"{HOST}:{port}", "--seconds", 3, "--out", file := tmp_path / "scores.toml")
+    with ExitStack() as stack:
+        with hardware.disks(5):
+            cell = new_cell(stack, tmp_path / "cell", BASE)
+            cell.start()
+        distance.wait_started(cell)
+        port, answers = cell.ports[cell.master()], {}
+        # Without pipelines, six clients would reach 1,200 a second at most. With them it is 60,000.
+        for rate, seconds in (1800, 5), (5000, 5), (80_000, 1):
+            command = command_of("scores", port, rate, seconds)[0]
+            done = subprocess.run(command, cwd=APPS, capture_output=True, check=True)
+            own = json.loads(done.stdout.splitlines()[-1])
+            aim = "--rate", rate, "--clients", 6, "--p99", P99_MS, "--allow-unconfined", "--out", tmp_path
+            said = bench("sweep", f"{HOST}:{port}", "--workload", file, *ONE_SETTING, *aim)
+            print(rate, own, said.partition("Advice")[2], sep="\n")
+            answers[rate] = own["p99_ms"] <= P99_MS, re.findall(r"^(Yes|No|Unknown):", said, re.M)
+    assert answers == {1800: (True, ["Yes"]), 5000: (True, ["Yes"]), 80_000: (False, ["No"])}
 
 
 def descendants(pid):

@@ -1,5 +1,6 @@
 """Workloads: their files, the keys that they name, and what a real server gets from the generator."""
 
+import io
 import json
 import re
 import shutil
@@ -17,8 +18,10 @@ from bench.load.presets import PRESETS
 from bench.load.redis_benchmark import Shape
 from bench.load.workload import Request, Workload, encode
 from bench.load.workload_file import parse_command
+from bench.runs import load as load_run
 from bench.systems import clusters
 from redis.crc import key_slot
+from rich.console import Console
 from tests.bench.scripted import Scripted
 
 from fastpaxos_live.client.login import Login, Trust
@@ -288,6 +291,18 @@ def test_the_latest_keys_are_those_that_were_just_written():
         newest = int(key) if name == b"SET" else newest
         ages += [newest - int(key)] * (name == b"GET")
     assert min(ages) >= 0 and np.median(ages) <= 2
+
+
+def test_each_load_draws_other_keys_and_names_the_seed_that_repeats_them():
+    def keys_of(seed):
+        asked, console = workload("GET __key__", keys=10**9, shape=Shape(1, 1)), Console(file=io.StringIO())
+        with Scripted() as server:
+            result = load_run.run_workload([server.address], Login(), asked, 0.05, 0, console, seed=seed)
+        [said] = (part for part in load_run.tables(result) if isinstance(part, str) and "--seed" in part)
+        return server.record[0].words[1], int(said.split()[1])
+
+    first, seed = keys_of(None)
+    assert keys_of(seed)[0] == first != keys_of(None)[0]
 
 
 def test_a_seed_chooses_the_keys():

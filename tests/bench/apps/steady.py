@@ -1,4 +1,4 @@
-"""python steady.py PROGRAM PORT: a page cache, web sessions, a stream with a group, or RQ's producer, until killed."""
+"""python steady.py PROGRAM PORT: a small application, which runs until it is killed. Its functions describe them."""
 
 import random
 import secrets
@@ -80,6 +80,31 @@ def rq():
     SimpleWorker([queue], connection=client).work(logging_level="ERROR")
 
 
-{one.__name__: one for one in (pages, sessions, stream, rq)}[sys.argv[1]]()
+def counters():
+    """Read a key for each request, while a background job writes their counts in pipelines of 20."""
+    client.mset({f"price:{MARK}{number}": MARK for number in range(200)})
+
+    def flush():
+        with client.pipeline(transaction=False) as batch:
+            for _ in range(20):
+                batch.hincrby(f"views:{MARK}{random.randrange(200)}", "count")
+            batch.execute()
+
+    repeat(lambda: client.get(f"price:{MARK}{random.randrange(200)}"), 200, 8)
+    repeat(flush, 30, 2)
+
+
+def window():
+    """Limit rates by a script that asks for TIME, and refuses most callers without a write."""
+    check = client.register_script(
+        """local now = tonumber(redis.call('TIME')[1])
+        if tonumber(redis.call('GET', KEYS[1]) or 0) > now then return 0 end
+        redis.call('SET', KEYS[1], now + 2)
+        return 1"""
+    )
+    repeat(lambda: check([f"limit:{MARK}{random.randrange(20)}"]), 100, 8)
+
+
+{one.__name__: one for one in (pages, sessions, stream, rq, counters, window)}[sys.argv[1]]()
 print("ready", flush=True)
 threading.Event().wait()
