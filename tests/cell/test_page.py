@@ -67,7 +67,7 @@ def test_the_page_follows_a_cell_through_its_failures(browser: Browser, tmp_path
         client.set("k", "w")
         wait_for(browser, "#headline", "Degraded")
         wait_for(browser, "#causes li", f"problem r{first} has been missing since .* start r{first}")
-        wait_for(browser, "#replicas li", rf"r{first} follower missing · \d+ entr(y|ies) behind")
+        wait_for(browser, "#replicas li", rf"r{first} voter missing · \d+ entr(y|ies) behind")
         check_layouts(browser, tmp_path, "degraded")
 
         cell.kill(second)
@@ -89,6 +89,33 @@ def test_the_page_follows_a_cell_through_its_failures(browser: Browser, tmp_path
         assert browser.errors() == []
 
 
+def test_the_page_through_a_failover_and_a_changed_password(browser: Browser, tmp_path: Path) -> None:
+    with Cell(tmp_path, password="top-Passw0rd", fsync="never") as cell:
+        former = cell.master()
+        client = cell.client(former)
+        client.execute_command("ACL", "SETUSER", "viewer", "on", f">{PASSWORD}", "+info")
+        for _ in range(600):
+            client.incr("n")
+        cell.kill(former)
+        master = cell.master()
+        browser.open(f"http://viewer:{PASSWORD}@{HOST}:{cell.admin_ports[master]}/")
+        wait_for(browser, "#replicas li", rf"^r{former} voter (missing|not connected) {HOST}")
+        wait_for(browser, "#causes li", r"since \d\d:\d\d:\d\d UTC")
+        wait_for(browser, "#events li", r"^\d\d:\d\d:\d\d UTC master elected")
+        browser.screenshot(tmp_path / "failover.png")
+        drawn = browser.run(
+            """const [before, now] = [structuredClone(last), structuredClone(last)];
+            now.profile.time_ns += 1e9, now.status.operations += 500, now.status.instance_applied += 500;
+            const steady = pointBetween(before, now).writes;
+            before.status.instances_behind = 500;
+            return [steady, pointBetween(before, now).writes];""")
+        assert drawn == [500, None], "a replica that catches up applies no writes of that second"
+        cell.client(cell.master()).execute_command("ACL", "SETUSER", "viewer", "resetpass", ">another-Passw0rd")
+        wait_for(browser, "#verdict", f"r{master} needs you to sign in Reload")
+        browser.screenshot(tmp_path / "sign-in.png")
+        assert browser.errors() == []
+
+
 def test_the_page_over_tls_with_a_user(browser: Browser, tmp_path: Path) -> None:
     with Cell(tmp_path, lease=LONG_LEASE, password="top-Passw0rd", tls=True) as cell:
         client = cell.client(master := cell.master())
@@ -106,7 +133,7 @@ def test_a_follower_with_the_python_core_and_texts_that_look_like_markup(browser
         browser.open(f"http://{HOST}:{cell.admin_ports[follower]}/")
         wait_for(browser, "#replicas li", f"r{follower} here follower up · no lag")
         wait_for(browser, "#stages-note", "only the compiled core")
-        wait_for(browser, "#throughput li", "reads here 0")
+        wait_for(browser, "#throughput li", "reads without the master 0")
         browser.screenshot(tmp_path / "follower.png")
         # The configuration refuses such names, but reasons and causes may quote anything.
         shown = browser.run(

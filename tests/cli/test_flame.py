@@ -103,10 +103,18 @@ def test_the_page_searches_and_zooms_in_a_browser(tmp_path):
         assert browser.texts("h1, output, td a") == ["</script><b>", "40.0% of the work", "paxos_apply_chosen"]
         browser.run("document.querySelector('td a').click()")
         wait_until(lambda: labels() == ["paxos_apply_chosen 40.0%"], "the zoom")
+        assert browser.texts("td")[:2] == ["paxos_apply_chosen", "core"]
+        assert browser.run("return document.querySelector('button').getBoundingClientRect().top") >= 0
+        browser.run("history.back()")
+        wait_until(lambda: "send 50.0%" in labels(), "the graph before the zoom")
+        browser.run("history.forward()")
+        wait_until(lambda: labels() == ["paxos_apply_chosen 40.0%"], "the zoom again")
         assert browser.texts("#kinds")[0].startswith("Own time:")
         saved = browser.run("return DATA.profile")
         assert saved == viewer.speedscope(flame.fold(RAW)[0], "</script><b>")
         browser.emulate(390, "light")
         browser.run("document.querySelector('button').click()")
         wait_until(lambda: "send 50.0%" in labels(), "functions on a phone")
+        lines = browser.run("return document.querySelector('#graph').data[0].text")
+        assert not any(".<br>0%" in one for one in lines), "a share is broken at its point"
         assert browser.errors() == []

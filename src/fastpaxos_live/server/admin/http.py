@@ -92,6 +92,7 @@ class Request(NamedTuple):
     authorization: bytes | None = None  # that header
     client: str = ""  # its address
     agent: str = ""  # the header User-Agent
+    is_poll: bool = False  # page.js has sent it
 
 
 class Download(NamedTuple):
@@ -139,7 +140,8 @@ def parse_request(head: bytes) -> Request:
                 path = PAGE
             authorization, agent = headers.get(b"authorization"), headers.get(b"user-agent", b"").decode("latin-1")
             authorities = [each for each in authorities if each]
-            return Request(event.method.decode(), unquote(path), authorities, authorization, agent=agent)
+            is_poll = b"x-requested-with" in headers
+            return Request(event.method.decode(), unquote(path), authorities, authorization, "", agent, is_poll)
     except (h11.RemoteProtocolError, ValueError):
         pass
     raise BadRequest(400, "not a valid HTTP/1.1 request")
@@ -329,7 +331,9 @@ class Admin(HttpServer):
         if request.method not in allowed:
             answer = 405, f"expected {' or '.join(allowed)}\n"
         elif refused := refusal(self.gate, request.path, request.authorization, partial(self.on_guess, request.client)):
-            answer = refused
+            # A browser would hold the page's poll for its dialog, and the page would take the replica for dead.
+            asks = refused[0] == 401 and not request.is_poll
+            return response(refused, allowed, request.method != "HEAD", headers=[CHALLENGE] * asks)
         elif request.path == METRICS and self._view is not None:
             return self._metrics(self._view, with_body=request.method != "HEAD")
         elif request.path == PAGE and self._view is not None:
@@ -474,7 +478,7 @@ def response(
     kind = kind or ("application/json" if text.startswith(("{", "[")) else "text/plain")
     lines = (
         f"HTTP/1.1 {status} {HTTPStatus(status).phrase}", f"Content-Type: {kind}; charset=utf-8",
-        f"Content-Length: {len(body)}", f"Allow: {', '.join(allowed)}", *[CHALLENGE] * (status == 401),
+        f"Content-Length: {len(body)}", f"Allow: {', '.join(allowed)}",
         *headers, "Connection: close", "\r\n",
     )  # fmt: skip
     return "\r\n".join(lines).encode() + (body if with_body else b"")

@@ -5,8 +5,10 @@ const POLL_MS = 1000;
 const TIMEOUT_MS = 3000;
 const WINDOW_MS = 120_000; // of the charts
 const GAP_MS = 5000; // readings that are further apart are not joined by a line
+const BEHIND_MAX = 2; // entries that a follower may lack although it keeps up
 const WAITING = ["idle"]; // stages in which the loop does not work
 const TONES = {problem: "bad", warning: "warn", note: "plain", error: "bad", critical: "bad"};
+const POLL = {"X-Requested-With": "XMLHttpRequest"}; // so that a refusal opens no dialog
 const RUNS_SHOWN = 4; // of a cell's slots
 const AWAY = ["missing", "silent", "never_heard", "misspelled", "refused"]; // kinds of causes
 
@@ -49,7 +51,8 @@ const whole = new Intl.NumberFormat("en").format;
 const rounded = (number) => String(Number(number.toPrecision(3)));
 const counted = (number, one, many = `${one}s`) => `${whole(number)} ${number === 1 ? one : many}`;
 const percent = (share) => `${(100 * share).toFixed(1)}%`;
-const clock = (ms) => new Date(ms).toLocaleTimeString("en-GB");
+const day = (ms) => new Date(ms).toISOString().slice(0, 10);
+const clock = (ms) => `${new Date(ms).toISOString().slice(11, 19)} UTC`; // as in the findings and in the log
 
 function scaled(number, units) {
   const [size, unit] = units.findLast(([size]) => number >= size) ?? units[0];
@@ -79,13 +82,19 @@ function quantile(before, now, measure, share) {
   return left ? bound(counts.findIndex((count) => (left -= count) <= 0)) : null;
 }
 
+// A replica that catches up applies old writes, which say nothing about those of the cell in that time.
+function isCurrent(before, now) {
+  const applied = now.status.instance_applied - before.status.instance_applied;
+  return [before, now].every(({status}) => status.ready && status.instances_behind <= BEHIND_MAX + applied / 10);
+}
+
 function pointBetween(before, now) {
   const seconds = (now.profile.time_ns - before.profile.time_ns) / 1e9;
   const rate = (name) => Math.max(0, now.status[name] - before.status[name]) / seconds;
   const spent = Object.entries(now.profile.stages_ns ?? {});
   return {
     at: performance.now(),
-    writes: rate("operations"),
+    writes: isCurrent(before, now) ? rate("operations") : null,
     reads: rate("reads"),
     commit50: quantile(before.profile, now.profile, "chosen_us", 0.5),
     commit99: quantile(before.profile, now.profile, "chosen_us", 0.99),
@@ -165,7 +174,9 @@ function drawReplicas({status, follower_lag}) {
     const [tone, state] = stateOf(status, name);
     const isOwn = name === status.replica;
     const ownRole = isOwn && status.role === "candidate" ? "candidate" : "follower";
-    const role = name === status.master ? "master" : standing !== "voter" ? standing : ownRole;
+    // A replica that is away follows nobody, so it only has its standing.
+    const role = standing === "voter" && tone !== "bad" ? ownRole : standing;
+    const isMaster = name === status.master && tone !== "bad";
     const behind = lags.get(name) ? `${counted(lags.get(name), "entry", "entries")} behind` : "no lag";
     const lag = lags.has(name) && (tone !== "bad" || lags.get(name)) ? ` · ${behind}` : "";
     return element(
@@ -173,7 +184,7 @@ function drawReplicas({status, follower_lag}) {
       element(
         "div", "",
         element("b", "", isOwn ? name : linkTo(member), element("small", "", isOwn ? " here" : "")),
-        element("span", `tag ${role === "master" ? "first" : "plain"}`, role)),
+        element("span", `tag ${isMaster ? "first" : "plain"}`, isMaster ? "master" : role)),
       element(
         "div", "", element("span", "", element("span", "state", state), element("small", "", lag)),
         element("small", "", member.client)));
@@ -270,7 +281,8 @@ function drawChart(id, series, format, least) {
 }
 
 function drawCharts() {
-  drawChart("#throughput", [["writes", "writes of the cell", "first"], ["reads", "reads here", "second"]], compact, 10);
+  const reads = last.status.serving ? "reads, with those that followers pass on" : "reads without the master";
+  drawChart("#throughput", [["writes", "writes of the cell", "first"], ["reads", reads, "second"]], compact, 10);
   const series = [["commit50", "commit p50", "first"], ["commit99", "p99", "third"], ["sync99", "sync p99", "second"]];
   drawChart("#latency", series, duration, 100);
   const note = last.status.serving ? "of batches and disk writes" : "only the master measures commits";
@@ -293,11 +305,10 @@ function drawStages({profile, stages: does, stage_labels: labels}) {
 
 function drawEvents({events, time_ms: now}) {
   fill("#events", ...events.map(({time_ms, level, event, fields}) => {
-    const when = new Date(time_ms);
-    const day = when.toDateString() === new Date(now).toDateString() ? "" : `${when.toLocaleDateString("sv")} `;
+    const date = day(time_ms) === day(now) ? "" : `${day(time_ms)} `;
     const more = Object.entries(fields).map(([name, value]) => ` ${name}=${value}`).join("");
     return element(
-      "li", "", element("time", "", day + clock(time_ms)),
+      "li", "", element("time", "", date + clock(time_ms)),
       element("span", TONES[level], ...withCode(event), element("small", "", more)));
   }));
 }
@@ -334,7 +345,7 @@ async function ask() {
   // The page's own address may have a user and a password in it, which `fetch` refuses.
   const url = new URL("page.json", location.origin + location.pathname);
   try {
-    const reply = await fetch(url, {cache: "no-store", signal: AbortSignal.timeout(TIMEOUT_MS)});
+    const reply = await fetch(url, {cache: "no-store", headers: POLL, signal: AbortSignal.timeout(TIMEOUT_MS)});
     return reply.ok ? {reading: await reply.json()} : {code: reply.status, text: (await reply.text()).trim()};
   } catch {
     return {};
@@ -343,8 +354,8 @@ async function ask() {
 
 async function poll() {
   const {reading, code, text} = await ask();
-  // Each further request would make the browser ask for a password again.
-  if (code === 401) return showLoss("refuses this user", "Reload the page to sign in.");
+  // Each further request would count as a guess of the password.
+  if (code === 401) return showLoss("needs you to sign in", "Reload the page to do that.");
   setTimeout(poll, POLL_MS);
   if (reading) show(reading);
   else if (code) showLoss(code === 403 ? "refuses this user" : "is unavailable", `It says: ${text.slice(0, 200)}.`);

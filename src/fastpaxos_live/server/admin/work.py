@@ -59,13 +59,15 @@ def _long_ns(first: Reading, second: Reading, stage: str) -> dict[str, int]:
     return _gain(before, after)
 
 
+def script_row(name: str) -> str:
+    """Return the name of the row of a script with that digest, or of a function."""
+    return f"script {name[:8]}" if re.fullmatch("[0-9a-f]{40}", name) else f"function {name}"
+
+
 def _scripts(first: Reading, second: Reading, key: str) -> dict[str, int]:
     # Returns the time or the runs of each script or function, by the name of its row.
-    def row(name: str) -> str:
-        return f"script {name[:8]}" if re.fullmatch("[0-9a-f]{40}", name) else f"function {name}"
-
     before, after = (
-        {row(name): of[key] for name, of in one["long_ns"].get("scripts", {}).items()} for one in (first, second)
+        {script_row(name): of[key] for name, of in one["long_ns"].get("scripts", {}).items()} for one in (first, second)
     )
     return _gain(before, after)
 

@@ -268,12 +268,14 @@ def undo_since(view: View) -> int | None:
 
 
 def follower_lag(view: View) -> dict[str, int]:
-    """Return by name how many chosen entries the disks of the master's followers lack; nothing at a follower."""
+    """Return by name how many chosen entries the disks of the master's followers lack; nothing at a follower.
+
+    A follower that has acknowledged nothing to this master, such as a dead predecessor, has no known position.
+    """
     committed = view.status["instance_committed"]
     followers = view.status["followers"] if view.is_master else {}
-    return {
-        other.name: max(0, committed - followers[other.id][0]) for other in view.cell.replicas if other.id in followers
-    }
+    known = {id: one[0] for id, one in followers.items() if one[0] or id in view.status["heard"]}
+    return {other.name: max(0, committed - known[other.id]) for other in view.cell.replicas if other.id in known}
 
 
 def command_calls(view: View) -> dict[str, list[int]]:

@@ -209,7 +209,8 @@ cell_section = Section(
     Field(
         "follower_lag",
         lambda v: ",".join(f"{name}={lag}" for name, lag in follower_lag(v).items()) or None,
-        "At the master, how many committed entries each follower has not yet reported as durable.",
+        "At the master, how many committed entries each follower has not yet reported as durable. A follower that this "
+        "master has never heard is left out.",
         series=(by("follower", "fastpaxos_follower_lag_instances", follower_lag),),
     ),
     Field(
