@@ -55,6 +55,18 @@ def test_a_transaction_in_a_session(cell):
         assert ask("GET t") == follower.ask(b"GET", b"t") == b"$1\r\n3\r\n"
 
 
+def test_a_multiop_can_demand_the_rights_of_a_transaction(cell):
+    with Connection(cell.ports[cell.master()]) as connection:
+        ask, _ = asking(connection)
+        assert ask("FPL.MULTIOP THEN 1 PING needs 1 multi NEEDS 1 EXEC") == b"*2\r\n*0\r\n*1\r\n+PONG\r\n"
+        for end in "", "1", "1 GET", "01 EXEC", "2 EXEC x", "1 EXEC THEN 1 PING":
+            assert ask(f"FPL.MULTIOP THEN 1 PING NEEDS {end}") == b"-ERR syntax error\r\n"
+        ask("ACL SETUSER single on >x ~* +@all -exec")
+        ask("AUTH single x")
+        assert ask("FPL.MULTIOP THEN 2 INCR needy NEEDS 1 MULTI NEEDS 1 EXEC").startswith(b"-NOPERM")
+        assert ask("FPL.MULTIOP THEN 2 INCR needy NEEDS 1 MULTI") == b"*2\r\n*0\r\n*1\r\n:1\r\n"
+
+
 @pytest.mark.parametrize("direction", ["up", "down"])
 def test_the_client_learns_the_outcome_of_a_watched_transaction(alone, direction):
     wire, outcomes = Wire(alone.ports[1]), set()
