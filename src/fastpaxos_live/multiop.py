@@ -31,6 +31,7 @@ For asyncio it is `await lock.execute(cell)`.
 from collections.abc import Awaitable, Sequence
 from contextlib import suppress
 from dataclasses import dataclass
+from functools import lru_cache
 from typing import Any, Self, overload
 
 import redis
@@ -181,16 +182,12 @@ class MultiOp:
         one command has failed, such as INCR on a text; but then all others were executed. Without `raise_on_error` such
         an error is among the replies.
         """
-        if isinstance(client, redis.client.Pipeline | redis.asyncio.client.Pipeline):
-            raise TypeError("a MultiOp can't be a part of a pipeline: execute it with the client")
-        if isinstance(client, redis.RedisCluster | redis.asyncio.RedisCluster):
-            send = _send_to_master if isinstance(client, redis.RedisCluster) else _send_to_master_async
-            reply = send(client, self.request())
+        is_cluster, is_async = _traits(client.__class__)
+        if is_cluster:
+            reply = (_send_to_master_async if is_async else _send_to_master)(client, self.request())
         else:
             reply = client.execute_command(*self.request())
-        if isinstance(client, redis.asyncio.Redis | redis.asyncio.RedisCluster):
-            return self._later(reply, raise_on_error)
-        return self._outcome(reply, raise_on_error)
+        return self._later(reply, raise_on_error) if is_async else self._outcome(reply, raise_on_error)
 
     async def _later(self, reply: Awaitable[Any], raise_on_error: bool) -> Outcome:
         return self._outcome(await reply, raise_on_error)
@@ -201,6 +198,15 @@ class MultiOp:
         if raise_on_error:
             raise_first(self._then if passed else self._otherwise, replies)
         return Outcome(passed, tests, replies)
+
+
+@lru_cache  # the classes of redis-py are protocols, for which these tests are slow
+def _traits(kind: Any) -> tuple[bool, bool]:
+    # Returns whether a class of clients is for clusters, and whether it is for asyncio.
+    if issubclass(kind, redis.client.Pipeline | redis.asyncio.client.Pipeline):
+        raise TypeError("a MultiOp can't be a part of a pipeline: execute it with the client")
+    is_async = issubclass(kind, redis.asyncio.Redis | redis.asyncio.RedisCluster)
+    return issubclass(kind, redis.RedisCluster | redis.asyncio.RedisCluster), is_async
 
 
 def _key_of(request: list[Word]) -> Word:

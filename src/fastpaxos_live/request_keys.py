@@ -18,6 +18,8 @@ READ_OPTIONS = {b"GROUP": 2, b"COUNT": 1, b"BLOCK": 1, b"CLAIM": 1, b"NOACK": 0}
 
 def text_of(word: Any) -> str:
     """Return an argument as text."""
+    if type(word) is str:
+        return word
     return bytes(word).decode(errors="replace") if isinstance(word, bytes | bytearray | memoryview) else str(word)
 
 
@@ -32,19 +34,23 @@ def parts(words: Sequence[Any]) -> Iterator[Sequence[Any]]:
     if full_name(words) != "fpl.multiop":
         yield words
         return
-    at = 1
+    at, end = 1, len(words)
     with suppress(LookupError, ValueError):
-        while at < len(words):
+        while at < end:
             if text_of(words[at]).lower() == "if":
                 subject = text_of(words[at + 1]).lower()
                 if subject != "epoch":
                     yield "EXISTS", words[at + 2]
                 at += _TEST_WORDS[subject]
-            elif 0 < (count := int(text_of(words[at + 1]))) <= len(words) - at - 2:
+            elif 0 < (count := _number(words[at + 1])) <= end - at - 2:
                 yield words[at + 2 : at + 2 + count]
                 at += 2 + count
             else:
                 return
+
+
+def _number(word: Any) -> int:
+    return word if type(word) is int else int(text_of(word))
 
 
 def first_key(words: Sequence[Any]) -> Any:

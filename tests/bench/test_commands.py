@@ -377,7 +377,7 @@ def test_quick(tmp_path: Path) -> None:
     ]
     for row in result["rows"]:
         rates = {name: figures["rps"] for name, figures in row["results"].items()}
-        assert rates.keys() == CONTESTANTS
+        assert rates.keys() == CONTESTANTS | ({"compiled with leases"} if row["command"] == "GET" else set())
         assert min(rates.values()) > 0
         assert row["compiled_to_redis"] == rates["compiled"] / rates["redis alone"]
         assert row["compiled_to_reference"] == rates["compiled"] / rates["reference"]

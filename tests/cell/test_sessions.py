@@ -144,7 +144,7 @@ def test_a_client_is_one_of_redis_py(tmp_path: Path) -> None:
                     with pytest.raises(redis.ResponseError, match="not an integer"):
                         pipeline.incr("k").execute()
                 assert client.transaction(lambda pipe: pipe.incr("a")) == [4]
-                session = client._seed._sessions[-1]  # type: ignore[attr-defined]
+                session = client._seed.sessions[-1]  # type: ignore[attr-defined]
                 assert client.execute_command("FPL.SESSION", "CLOSE", session.id) == 1
                 assert client.incr("a") == 5  # nothing was done in the session that is gone
 

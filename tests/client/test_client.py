@@ -17,6 +17,11 @@ from fastpaxos_live.client.replicas import Use
 from fastpaxos_live.request_keys import text_of
 
 
+def playing(execute_command: Any, **others: Any) -> Any:
+    """Return a replica whose two ways lead to this function."""
+    return SimpleNamespace(execute_command=execute_command, ask=lambda args, *_: execute_command(*args), **others)
+
+
 class Replicas:
     """Replicas at the ports 1, 2 and 3. An attempt gets the next of the replies, or raises it."""
 
@@ -53,7 +58,7 @@ class Replicas:
                 raise reply
             return reply
 
-        replica = SimpleNamespace(execute_command=execute_command, execute=lambda **_: None, close=lambda: None)
+        replica = playing(execute_command, execute=lambda **_: None, close=lambda: None)
         replica.pipeline = lambda **_: replica
         return replica
 
@@ -99,6 +104,32 @@ def test_where_a_write_is_repeated(case: str, words: tuple[str, ...]) -> None:
     assert found is result
     assert replicas.ports == ["1", *ports.split()]
     assert [*dict.fromkeys(replicas.asked)] == ["FPL.SESSION OPEN", "FPL.SESSION s 1 INCR n"]
+
+
+@pytest.mark.parametrize("case", WRITES)
+def test_a_first_attempt_without_generators_is_repeated_likewise(case: str, monkeypatch: pytest.MonkeyPatch) -> None:
+    replies, ports, result = WRITES[case]
+    monkeypatch.setattr(module, "LISTED_S", 1e9)
+    replicas = Replicas("s", 0, *replies)
+    client, begun = replicas.client(Client), []
+    client.execute_command("INCR", "n")
+    begin = client._seed.begin
+    client._seed.begin = lambda *args: begun.append(begin(*args)) or begun[-1]
+    try:
+        found = client.execute_command("INCR", "n")
+    except redis.RedisError as error:
+        found = error
+    assert found is result and begun[0]
+    assert replicas.ports[2:] == ports.split()
+    assert {*replicas.asked[2:]} == {"FPL.SESSION s 2 INCR n"}
+    assert [session.id for session in client._seed.sessions] == ["s"]
+
+
+def test_a_first_attempt_in_a_session_that_has_ended_gets_another() -> None:
+    replicas = Replicas("s", 1, GONE, "t", 2, 3)
+    client = replicas.client(Client)
+    assert [client.execute_command("INCR", "n") for _ in range(3)] == [1, 2, 3]
+    assert replicas.asked[3:] == ["FPL.SESSION OPEN", "FPL.SESSION t 1 INCR n", "FPL.SESSION t 2 INCR n"]
 
 
 def test_a_client_outlives_all_its_first_addresses() -> None:
@@ -207,7 +238,7 @@ def test_a_thread_waits_for_its_turn_no_longer_than_the_retry_timeout() -> None:
         return b"PONG" if answered.wait(60) else b""
 
     client = Client("h:1", max_connections=1, patience=0.01)
-    client.replicas._make = lambda *_: SimpleNamespace(execute_command=execute_command)
+    client.replicas._make = lambda *_: playing(execute_command)
     with ThreadPoolExecutor() as pool:
         first = pool.submit(client.ping)
         assert sent.wait(60)
@@ -226,7 +257,7 @@ def test_a_task_waits_for_its_turn_no_longer_than_the_retry_timeout() -> None:
             return b"PONG"
 
         client = AsyncClient("h:1", max_connections=1, retry_timeout=0.01)
-        client.replicas._make = lambda *_: SimpleNamespace(execute_command=execute_command)
+        client.replicas._make = lambda *_: playing(execute_command)
         first = asyncio.ensure_future(client.ping())
         with pytest.raises(redis.ConnectionError, match="Too many connections"):
             await asyncio.ensure_future(client.ping())
@@ -307,10 +338,10 @@ def test_a_process_uses_and_ends_only_its_own_sessions(monkeypatch: pytest.Monke
     replicas = Replicas("s", 1, "t", 1, 1, 1)
     client = replicas.client(Client)
     client.execute_command("INCR", "n")
-    sessions = client._seed._sessions.copy()
-    monkeypatch.setattr(module, "os", SimpleNamespace(getpid=lambda: 0))
+    sessions = client._seed.sessions.copy()
+    monkeypatch.setattr("os.getpid", lambda: 0)
     client.execute_command("INCR", "n")
-    client._seed._sessions += sessions
+    client._seed.sessions += sessions
     client.close()
     assert replicas.asked[2:] == ["FPL.SESSION OPEN", "FPL.SESSION t 1 INCR n", "FPL.SESSION CLOSE t"]
 
@@ -334,7 +365,7 @@ def test_the_next_write_overtakes_a_cancelled_one() -> None:
             reply = replica.execute_command(*args)
             return await reply if isinstance(reply, asyncio.Future) else reply
 
-        return SimpleNamespace(execute_command=execute_command)
+        return playing(execute_command)
 
     async def main() -> None:
         client = replicas.client(AsyncClient, connect)

@@ -29,6 +29,7 @@ gives a CA or a certificate, or those variables.
 
 import asyncio
 import os
+import time
 from contextlib import suppress
 from typing import Any, Self
 
@@ -38,18 +39,20 @@ import redis.asyncio
 from ..watch import AsyncWatch, Watch
 from ..watch import Change as Change
 from ..watch import CursorLost as CursorLost
-from .attempts import Places, run, run_async
+from .attempts import run, run_async
+from .commands import QuickCommands
 from .options import UNIX, of_url, resolve
 from .pipelines import AsyncPipeline as AsyncPipeline
 from .pipelines import Pipeline as Pipeline
+from .places import AsyncPlaces, Places
+from .plans import PLANS, Plan, plan_of
 from .replicas import Replicas, Use
-from .requests import POOL_FULL
 from .requests import code_of as code_of
-from .routing import Steps
+from .routing import Args, Steps
 from .seed import Seed
 
 
-class Following:
+class Following(QuickCommands):
     """What both clients have in common."""
 
     response_callbacks: Any
@@ -117,7 +120,7 @@ class Following:
         # a process, since a child has none of its parent's requests, or an event loop, which its semaphore is bound to.
         if user not in self._places:
             count = 1 if self._options.get("single_connection_client") else self.replicas.options["max_connections"]
-            return self._places.setdefault(user, kind(count))
+            return self._places.setdefault(user, kind(count, self._seed.retry_s))
         return self._places[user]
 
 
@@ -137,12 +140,34 @@ class Client(Following, redis.Redis):
         """Execute a command, and return its parsed reply."""
         if self._assigned:
             return super().execute_command(*args, **options)
-        return self.run_in_turn(self._seed.asked(args, options, self._seed.deadline()))
+        if plan := PLANS.get(args[0]) or plan_of(args):
+            return self.execute_plain(args, options, plan)
+        return self.run_in_turn(self._seed.asked(args, options))
+
+    def execute_plain(self, args: Args, options: dict[str, Any], plan: Plan) -> Any:
+        seed, pid, now = self._seed, os.getpid(), time.monotonic()
+        places = self._places.get(pid) or self._places_of(pid, Places)
+        places.acquire()
+        try:
+            if not (first := seed.begin(args, plan, time.monotonic(), pid)):
+                return run(seed.plainly(args, options, plan, now + seed.retry_s))
+            try:
+                reply = first.replica.ask(first.args, args[0], options, plan, first.extra_s)
+            except redis.RedisError as error:
+                failure = [error]
+            except BaseException:
+                first.end()
+                raise
+            else:
+                first.end()
+                return reply
+            return run(seed.plainly(args, options, plan, now + seed.retry_s, first), failure)
+        finally:
+            places.release()
 
     def run_in_turn(self, steps: Steps[Any]) -> Any:
         places = self._places_of(os.getpid(), Places)
-        if not places.acquire(self._seed.retry_s):
-            raise redis.ConnectionError(POOL_FULL)
+        places.acquire()
         try:
             return run(steps)
         finally:
@@ -183,15 +208,36 @@ class AsyncClient(Following, redis.asyncio.Redis):  # type: ignore[misc]  # redi
         """Execute a command, and return its parsed reply."""
         if self._assigned:
             return await super().execute_command(*args, **options)
-        return await self.run_in_turn(self._seed.asked(args, options, self._seed.deadline()))
+        if plan := PLANS.get(args[0]) or plan_of(args):
+            return await self.execute_plain(args, options, plan)
+        return await self.run_in_turn(self._seed.asked(args, options))
+
+    async def execute_plain(self, args: Args, options: dict[str, Any], plan: Plan) -> Any:
+        seed, loop, now = self._seed, asyncio.get_running_loop(), time.monotonic()
+        places = self._places.get(loop) or self._places_of(loop, AsyncPlaces)
+        if not places.take():
+            await places.wait()
+        try:
+            if not (first := seed.begin(args, plan, time.monotonic(), os.getpid())):
+                return await run_async(seed.plainly(args, options, plan, now + seed.retry_s))
+            try:
+                reply = await first.replica.ask(first.args, args[0], options, plan, first.extra_s)
+            except redis.RedisError as error:
+                failure = [error]
+            except BaseException:
+                first.end()
+                raise
+            else:
+                first.end()
+                return reply
+            return await run_async(seed.plainly(args, options, plan, now + seed.retry_s, first), failure)
+        finally:
+            places.release()
 
     async def run_in_turn(self, steps: Steps[Any]) -> Any:
-        places = self._places_of(asyncio.get_running_loop(), asyncio.Semaphore)
-        try:
-            async with asyncio.timeout(self._seed.retry_s if places.locked() else None):
-                await places.acquire()
-        except TimeoutError:
-            raise redis.ConnectionError(POOL_FULL) from None
+        places = self._places_of(asyncio.get_running_loop(), AsyncPlaces)
+        if not places.take():
+            await places.wait()
         try:
             return await run_async(steps)
         finally:
@@ -223,5 +269,6 @@ class AsyncClient(Following, redis.asyncio.Redis):  # type: ignore[misc]  # redi
         with suppress(Exception):  # e.g. if the constructor has failed, or the loop is closed
             if asyncio.get_running_loop() in self._places:  # no other thread may touch them
                 for replica in self.replicas.made.values():
+                    replica.close_lines()
                     for connection in replica.connection_pool._available_connections:
                         connection._close()

@@ -4,6 +4,7 @@ Beside those of redis-py, a request may have these options:
 
 * `extra_s`: its reply may take that much longer than `socket_timeout`.
 * `call`: a function that sends it, with a replica's client. It gets no session.
+* `plan`: it is plain, and this is its row of `plans`.
 * `once`: it is sent again only if it was certainly not executed.
 """
 
@@ -12,6 +13,7 @@ import time
 from collections import deque
 from collections.abc import Callable
 from contextlib import suppress
+from dataclasses import dataclass
 from math import inf
 from secrets import token_hex
 from typing import Any
@@ -27,8 +29,9 @@ from ..text import InputError, parse_address
 from ..watch import LOST, CursorLost
 from . import routing
 from .attempts import Attempt
-from .connections import is_unsent
+from .connections import UNASKED, is_unsent
 from .options import UNIX
+from .plans import READ, WRITE, Plan
 from .replicas import Replicas, Use
 from .requests import (
     CLIENTS_FULL,
@@ -64,6 +67,24 @@ class Session:
         self.used = time.monotonic()
 
 
+@dataclass(slots=True)
+class First:
+    """The first attempt of a plain request, which a client makes without any generator. If it fails, they go on."""
+
+    cell: Cell
+    address: str
+    session: Session | None
+    replica: Any
+    args: Args
+    extra_s: float
+
+    def end(self) -> None:
+        """Give the session back, unless the generators have taken over."""
+        if session := self.session:
+            session.used = time.monotonic()
+            self.cell.sessions.append(session)
+
+
 class Cell:
     """The replicas of a cell, and the client's sessions there. The generators yield attempts."""
 
@@ -77,7 +98,8 @@ class Cell:
         self.nodes: dict[str, str] = {}  # by address, the ids of the members that were listed and not given
         self._listed = "", 0.0  # which replica was last asked for the members, and when
         self._unreached: dict[str, float] = {}  # when an attempt at an address failed last
-        self._sessions: deque[Session] = deque()  # those that no request uses
+        self.sessions: deque[Session] = deque()  # those that no request uses
+        self._first_replicas: dict[str, Any] = {}  # by address, for `first`
 
     def _leave(self, address: str) -> None:
         # Chooses the next replica, unless another request has done so.
@@ -95,16 +117,16 @@ class Cell:
         return address == asked and time.monotonic() < asked_at + LISTED_S
 
     def listing(self, address: str, pause_s: float) -> Steps[str]:
-        return name_of((yield Attempt(self._replicas.of(address), routing.NODES, {}, pause_s)))
+        return name_of((yield Attempt(self._replicas.of(address), routing.NODES, {"plan": READ}, pause_s)))
 
     def _list_members(self) -> Steps[None]:
         yield from ()  # in a cluster that precedes a request
 
     def _identify(self, address: str, pause_s: float) -> Steps[None]:
         # Behind a tunnel, another cell may have a listed address here. It must not get the request.
-        node = self.nodes.get(address)
+        node, request = self.nodes.get(address), ("CLUSTER", b"MYID")
         if node is not None and address != self._listed[0]:
-            if name_of((yield Attempt(self._replicas.of(address), ("CLUSTER", b"MYID"), {}, pause_s))) != node:
+            if name_of((yield Attempt(self._replicas.of(address), request, {"plan": READ}, pause_s))) != node:
                 raise redis.ConnectionError(f"{address} is not the replica that the cell lists there")
 
     def changes_here(self, args: Args, deadline: float) -> Steps[Any]:
@@ -122,13 +144,45 @@ class Cell:
                 return (yield Attempt(self._replicas.of(address), args, {}, 0.0))
         raise lost
 
-    def executed(self, args: Args, options: dict[str, Any], deadline: float) -> Steps[Any]:
-        """Return this cell's reply to a request. A write is executed exactly once, or else at most once."""
+    def first(self, args: Args, plan: Plan, now: float, pid: int) -> First | None:
+        """Return the first attempt that `executed` would make, or None if another request must precede it."""
+        address, (asked, asked_at), replicas = self.address, self._listed, self._replicas
+        if address != asked or now >= asked_at + LISTED_S or (hints := replicas.state.hints) is UNASKED:
+            return None
+        replica, session = self._first_replicas.get(address), None
+        if replica is None:
+            replica = self._first_replicas[address] = replicas.of(address, _use(address, args, forwards=False))
+        if plan.in_session:
+            if "-fpl.session" in hints:
+                return None
+            try:
+                session = self.sessions.pop()
+            except IndexError:
+                return None
+            if session.pid != pid or now >= session.used + FRESH_S:
+                self.sessions.append(session)
+                return None
+            session.number += 1
+            args = "FPL.SESSION", session.id, session.number, *args
+        return First(self, address, session, replica, args, replicas.slow_s if plan.needs_time else 0.0)
+
+    def executed(self, args: Args, options: dict[str, Any], deadline: float, first: First | None = None) -> Steps[Any]:
+        """Return this cell's reply to a request. A write is executed exactly once, or else at most once.
+
+        With `first`, the generator begins by yielding that attempt.
+        """
         if "call" in options:
-            return (yield from self._repeated(args, options, deadline))
+            return self._repeated(args, options, deadline)
+        if (plan := options.get("plan")) is None:
+            return self._executed(args, options, deadline)
+        if plan.needs_time:
+            options = {"extra_s": self._replicas.slow_s} | options
+        return (self._written if plan.in_session else self._repeated)(args, options, deadline, first)
+
+    def _executed(self, args: Args, options: dict[str, Any], deadline: float) -> Steps[Any]:
         words = split(args)
-        name, slow = full_name(words), {"extra_s": self._replicas.slow_s}
-        options = slow | options if needs_time(words) else options
+        name = full_name(words)
+        options = {"extra_s": self._replicas.slow_s} | options if needs_time(words) else options
         if name in READING_SCRIPTS:
             if self._replicas.slow_s:  # half of the time is left for the next master
                 options = options | {"extra_s": max(0.0, min(SCRIPT_S, (deadline - time.monotonic()) / 2))}
@@ -143,33 +197,33 @@ class Cell:
                 return (yield from self._repeated(args, options, deadline))
         elif not is_write(name if name in UNFLAGGED_WRITES else words[0]):
             return (yield from self._repeated(args, options | {"once": name in SENT_ONCE}, deadline))
-        if "-fpl.session" not in self._replicas.state.hints:
-            try:
-                return (yield from self._in_session(args, options, deadline))
-            except _Sessionless:
-                pass
-        return (yield from self._repeated(args, slow | options | {"once": True}, deadline))
+        return (yield from self._written(args, options, deadline))
 
-    def _in_session(self, args: Args, options: dict[str, Any], deadline: float) -> Steps[Any]:
-        words = *bytes_of(args[0]).split(), *args[1:]  # a name does not have the client's encoding
-        while True:
-            session = None
+    def _written(self, args: Args, options: dict[str, Any], deadline: float, first: First | None = None) -> Steps[Any]:
+        # Returns the reply to a write in a session, or else to one that is sent once.
+        name, *rest = args
+        names = bytes_of(name).split()  # a name does not have the client's encoding
+        while first or "-fpl.session" not in self._replicas.state.hints:
+            session = first.session if first else None
             try:
-                session = yield from self._session(deadline)
-                session.number += 1
-                request = "FPL.SESSION", session.id, session.number, *words
-                return (yield from self._repeated(request, {**options, "inner": args[0]}, deadline))
+                if session is None:
+                    session = yield from self._session(deadline)
+                    session.number += 1
+                request = "FPL.SESSION", session.id, session.number, *names, *rest
+                return (yield from self._repeated(request, {**options, "inner": name}, deadline, first))
             except redis.ResponseError as error:
-                is_own = session and full_name(words) in SCRIPTS and not isinstance(error, NoPermissionError)
+                is_own = session and name_of(names[0]) in SCRIPTS and not isinstance(error, NoPermissionError)
                 if not is_own and says(error, *phrases.WITHOUT_SESSION):
-                    raise _Sessionless from None
+                    break
                 if not str(error).startswith(phrases.SESSION_ENDED):
                     raise
-                session = None
+                session = first = None
             finally:
                 if session:
                     session.used = time.monotonic()
-                    self._sessions.append(session)
+                    self.sessions.append(session)
+        options = {"extra_s": self._replicas.slow_s} | options | {"once": True}
+        return (yield from self._repeated(args, options, deadline))
 
     def transacted(self, send: Callable[[Args], Steps[Any]], deadline: float) -> Steps[Any]:
         """Return the reply to a transaction that watches keys, or None if it was not executed.
@@ -194,36 +248,38 @@ class Cell:
                     return None
                 raise error if str(error).startswith(phrases.DONE) else lost from None
         finally:
-            self._sessions.append(session)
+            self.sessions.append(session)
 
     def _session(self, deadline: float) -> Steps[Session]:
-        with suppress(IndexError, redis.ResponseError):
-            while (session := self._sessions.pop()).pid != os.getpid():
+        try:
+            while (session := self.sessions.pop()).pid != os.getpid():
                 pass
             if time.monotonic() < session.used + FRESH_S:
                 return session
-            yield from self._repeated(("FPL.SESSION", b"CLOSE", session.id), {}, deadline)
-        return Session((yield from self._repeated(("FPL.SESSION", b"OPEN"), {}, deadline)))
+            yield from self._repeated(("FPL.SESSION", b"CLOSE", session.id), {"plan": WRITE}, deadline)
+        except IndexError, redis.ResponseError:
+            pass
+        return Session((yield from self._repeated(("FPL.SESSION", b"OPEN"), {"plan": WRITE}, deadline)))
 
-    def _repeated(self, args: Args, options: dict[str, Any], deadline: float) -> Steps[Any]:
+    def _repeated(self, args: Args, options: dict[str, Any], deadline: float, first: First | None = None) -> Steps[Any]:
         options, pause_s = dict(options), 0.0
         once = options.pop("once", False)
         is_script = (once or "inner" in options) and name_of(options.get("inner") or args[0]) in SCRIPTS
-        may_forward = not name_of(args[0]).startswith("cluster")  # after that, a follower redirects the connection
         forwards = False  # the next replica is asked to forward the request
         last: redis.RedisError | None = None
         unknown: redis.RedisError | None = None  # an attempt may have been executed, although it has no reply
         leaves_at = time.monotonic() + self._served_s
         try:
             while True:
-                address, is_sent = self.address, False
-                use = Use.FORWARDED if may_forward and (forwards or address.startswith(UNIX)) else Use.REDIRECTED
+                address, is_sent = first.address if first else self.address, False
+                use = _use(address, args, forwards)
                 try:
-                    yield from self._identify(address, pause_s)
+                    if not first:
+                        yield from self._identify(address, pause_s)
                     is_sent, replica = True, self._replicas.of(address, Use.PLAIN if "call" in options else use)
                     return (yield Attempt(replica, args, options, pause_s))
                 except (redis.ConnectionError, redis.TimeoutError, redis.ResponseError) as error:
-                    last = error
+                    last, first = error, None
                 if self._leaves_doubt(last, address, unknown) and is_sent and not is_unsent(last):
                     unknown = last
                 elif is_script and is_sent and _may_be_own(last):
@@ -289,7 +345,7 @@ class Cell:
 
     def ending(self) -> Any:
         # Returns a pipeline of redis-py that closes the sessions. A child leaves those of its parent.
-        sessions, self._sessions = self._sessions, deque()
+        sessions, self.sessions = self.sessions, deque()
         pipeline = self._replicas.of(self.address).pipeline(transaction=False)
         for session in sessions:
             if session.pid == os.getpid():
@@ -297,8 +353,9 @@ class Cell:
         return pipeline
 
 
-class _Sessionless(Exception):
-    """A write was not executed, and can be only without a session."""
+def _use(address: str, args: Args, forwards: bool) -> Use:
+    may_forward = not name_of(args[0]).startswith("cluster")  # after that, a follower redirects the connection
+    return Use.FORWARDED if may_forward and (forwards or address.startswith(UNIX)) else Use.REDIRECTED
 
 
 def _may_be_own(error: redis.RedisError) -> bool:

@@ -31,12 +31,12 @@ class State:
         self._password = password
         self._on_connect = options.get("redis_connect_func")
         self._login = {name: options.get(name) for name in ("username", "password", "credential_provider")}
-        self._changes: dict[str, Args] = {}  # the last command of each kind. It is replaced, never changed
+        self.changes: dict[str, Args] = {}  # the last command of each kind. It is replaced, never changed
         self.hints = UNASKED if options.get("username") else frozenset()  # the reply to HELLO FPL
 
     def note(self, commands: Iterable[Sequence[Any]]) -> None:
         """Remember the changes of state among commands that one connection has executed."""
-        changes = before = self._changes
+        changes = before = self.changes
         for words in commands:
             if (name := full_name(words)) in OF_STATE:
                 kind = text_of(words[2]).lower() if name == "client setinfo" else name
@@ -44,22 +44,22 @@ class State:
                 if name in ("auth", "reset"):
                     self.hints = UNASKED
         if changes is not before:
-            self._changes = changes
+            self.changes = changes
 
     def is_reset(self, connection: Any) -> bool:
         """Return whether a connection must begin anew, since it is from before a RESET."""
-        return connection.applied_changes.get("reset") is not self._changes.get("reset")
+        return connection.applied_changes.get("reset") is not self.changes.get("reset")
 
     def is_behind(self, connection: Any) -> bool:
         """Return whether a connection lacks a change."""
-        return connection.applied_changes is not self._changes
+        return connection.applied_changes is not self.changes
 
     def _begin(self, connection: Any) -> None:
         # The password of the options may be void by now.
-        login, auth = self._login, self._changes.get("auth")
+        login, auth = self._login, self.changes.get("auth")
         if auth:
             login = {"username": auth[1] if len(auth) > 2 else None, "password": auth[-1], "credential_provider": None}
-        if auth or "reset" in self._changes:
+        if auth or "reset" in self.changes:
             for name, value in login.items():
                 setattr(connection, name, value)
         connection.applied_changes = {"auth": auth}
@@ -67,7 +67,7 @@ class State:
     @contextmanager
     def _logging_in(self, connection: Any) -> Iterator[None]:
         # Marks a refusal after which there is another password to try. That of the client's own AUTH stays.
-        if (password := None if "auth" in self._changes else self._password) is not None:
+        if (password := None if "auth" in self.changes else self._password) is not None:
             connection.password = password.value
         try:
             yield
@@ -78,7 +78,7 @@ class State:
 
     def _due(self, connection: Any) -> Iterator[tuple[Args, tuple[type[Exception], ...]]]:
         # Yields each command that a connection lacks, and the errors that do no harm.
-        changes, applied = self._changes, connection.applied_changes
+        changes, applied = self.changes, connection.applied_changes
         for kind, words in changes.items():
             if kind != "reset" and applied.get(kind) is not words:
                 yield words, () if kind in ("auth", "select") else (redis.ResponseError,)
@@ -232,11 +232,3 @@ async def hosts_of(name: str) -> list[str]:
         return [str(ip_address(name))]
     found = await asyncio.get_running_loop().getaddrinfo(name, None, type=socket.SOCK_STREAM)
     return [socket.getnameinfo(address, socket.NI_NUMERICHOST)[0] for *_, address in found]  # with the zone of IPv6
-
-
-def replica_async(**options: Any) -> redis.asyncio.Redis:
-    """Return redis-py's client of one replica."""
-    replica = redis.asyncio.Redis(**options)
-    if replica.connection_pool.connection_class is redis.asyncio.Connection:
-        replica.connection_pool.connection_class = NamedConnection
-    return replica

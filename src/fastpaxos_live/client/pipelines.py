@@ -2,7 +2,6 @@
 
 from contextlib import suppress
 from functools import partial
-from inspect import isawaitable
 from typing import Any
 
 import redis
@@ -16,7 +15,10 @@ from ..spec import phrases
 from ..spec.limits import REQUEST_KEYS_MAX
 from ..spec.operations import PARTS_MAX
 from .attempts import Attempt
+from .commands import QuickCommands
 from .connections import OF_STATE
+from .plans import MULTIOP, PLANS, Plan, plan_of_multiop
+from .replica import parsed
 from .requests import NOT_DONE, SCRIPTS, code_of, is_in_doubt, is_read, is_refused, says
 from .routing import Args, Steps
 
@@ -40,6 +42,18 @@ def _request(commands: list[Args]) -> Args:
     return tuple(words)
 
 
+def _plain_request(stack: Stack) -> tuple[Args, Plan | None]:
+    # Returns the MultiOp and its plan, after one walk. There is no plan unless all commands are plain.
+    words: list[Any] = [MULTIOP]
+    plans: set[Plan | None] = set()
+    for args, options in stack:
+        plans.add(None if options and (EMPTY_RESPONSE in options or NEVER_DECODE in options) else PLANS.get(args[0]))
+        words += b"THEN", len(args)
+        words += args
+    fits = len(stack) <= PARTS_MAX and len(words) <= REQUEST_KEYS_MAX
+    return tuple(words), plan_of_multiop(plans, len(words)) if fits else None
+
+
 def _is_final(error: redis.RedisError, is_whole: bool) -> bool:
     # Returns whether a MultiOp may have been executed, or would fail in any other form, too.
     if is_in_doubt(error) or code_of(error) in NOT_DONE or str(error).startswith(phrases.DONE):
@@ -59,7 +73,7 @@ def _called(function: Any, *args: Any, **options: Any) -> Attempt:
     return Attempt(None, (), {"call": lambda _: function(*args, **options)}, 0.0)
 
 
-class _Pipelining:
+class _Pipelining(QuickCommands):
     """What both pipelines do. The generators yield attempts."""
 
     _plain: Any  # redis-py's class
@@ -67,6 +81,7 @@ class _Pipelining:
     connection: Any
     connection_pool: Any
     explicit_transaction: bool
+    immediate_execute_command: Any
     response_callbacks: Any
     scripts: Any
     watching: bool
@@ -75,6 +90,13 @@ class _Pipelining:
         self._plain.__init__(self, client.connection_pool, client.response_callbacks, transaction, shard_hint)
         self._client, self._seed, self._state = client, client._seed, client.replicas.state
         self._is_atomic = transaction
+
+    def execute_command(self, *args: Any, **options: Any) -> Any:
+        """Queue a command, or execute it at once between WATCH and `multi`."""
+        if (self.watching or args[0] == "WATCH") and not self.explicit_transaction:
+            return self.immediate_execute_command(*args, **options)
+        self.command_stack.append((args, options))
+        return self
 
     def annotate_exception(self, exception: Any, number: int, command: Any) -> None:
         """Say which command has failed, unless the error is one by which the client finds the master."""
@@ -105,8 +127,26 @@ class _Pipelining:
         yield from self._move(pool)
         return (yield _called(self._plain.immediate_execute_command, self, *args))
 
-    def _executed(self, stack: Stack, raise_on_error: bool) -> Steps[list[Any]]:
-        # Returns the results, with the errors of single commands among them.
+    def _planned(self, stack: Stack) -> tuple[Args, Plan | None]:
+        # Returns the MultiOp that `_executed` would send first, with a plan if it is a plain request.
+        is_allowed = self._seed.has_met() and "-fpl.multiop" not in self._state.hints
+        if self.watching or not is_allowed or not self._client.replicas.has_short_way:
+            return (), None
+        return _plain_request(self._with_sources(stack))
+
+    def _with_sources(self, stack: Stack) -> Stack:
+        # The cell may not have the registered scripts yet.
+        if not (sources := {script.sha: script.script for script in self.scripts}):
+            return stack
+        return [
+            (("EVAL", sources[args[1]], *args[2:]) if args[0] == "EVALSHA" and args[1] in sources else args, options)
+            for args, options in stack]
+
+    def _executed(
+        self, stack: Stack, raise_on_error: bool, refusal: list[redis.ResponseError] | None = None
+    ) -> Steps[list[Any]]:
+        # Returns the results, with the errors of single commands among them. `refusal` has the error of the MultiOp, if
+        # that was sent already.
         is_atomic, commands = self._is_atomic or self.explicit_transaction, [*map(split, sent(stack))]
         names = {*map(full_name, commands)}
         has_state = not names.isdisjoint((*OF_STATE, "multi", "watch"))
@@ -114,12 +154,16 @@ class _Pipelining:
         is_raw = not is_atomic and any(NEVER_DECODE in options for _, options in stack)
         is_raw = is_raw and self._client.get_encoder().decode_responses
         request = _request(sent(stack))
-        yield from self._seed.meet([*request], self._seed.deadline())
+        if not refusal:
+            yield from self._seed.meet(request, self._seed.deadline())
         is_apart = is_apart or not is_atomic and bool(self._seed.router.refusal(request))
         fits = len(commands) <= PARTS_MAX and len(request) <= REQUEST_KEYS_MAX
-        if fits and not (self.watching or has_state or is_apart or is_raw or "-fpl.multiop" in self._state.hints):
+        is_denied = "-fpl.multiop" in self._state.hints
+        if refusal or fits and not (self.watching or has_state or is_apart or is_raw or is_denied):
             try:
-                return (yield from self._as_multiop(stack, request))
+                if refusal:
+                    raise refusal.pop()
+                return _unparsed(stack, (yield from self._seed.asked(_request(sent(self._with_sources(stack))), {}))[1])
             except redis.ResponseError as error:
                 if _is_final(error, is_whole=is_atomic or len(stack) == 1):
                     raise
@@ -173,20 +217,15 @@ class _Pipelining:
             (number, args, error) for (number, args), error in zip(numbered, errors, strict=True)
             if not says(error, phrases.NOT_INSIDE) and code_of(error) not in NOT_DONE]
 
-    def _as_multiop(self, stack: Stack, request: Args) -> Steps[list[Any]]:
-        if sources := {script.sha: script.script for script in self.scripts}:  # which the cell may not have yet
-            request = _request([
-                ("EVAL", sources[args[1]], *args[2:]) if args[0] == "EVALSHA" and args[1] in sources else args
-                for args in sent(stack)])
-        return _unparsed(stack, (yield from self._seed.asked(request, {}))[1])
-
     def _parsed(self, stack: Stack, results: list[Any], raise_on_error: bool) -> list[Any]:
-        if raise_on_error:
+        has_errors = any(issubclass(kind, Exception) for kind in {*map(type, results)})
+        if raise_on_error and has_errors:
             self._plain.raise_first_error(self, stack, results)
-        for at, (args, options) in enumerate(stack if isinstance(results, _Unparsed) else ()):
-            if not isinstance(results[at], Exception) and (callback := self.response_callbacks.get(args[0])):
-                named = {name: one for name, one in options.items() if name not in ("keys", NEVER_DECODE)}
-                results[at] = callback(results[at], **named)
+        if isinstance(results, _Unparsed):
+            callbacks = {name: self.response_callbacks.get(name) for name in {args[0] for args, _ in stack}}
+            for at, (args, options) in enumerate(stack if any(callbacks.values()) else ()):
+                if (callback := callbacks[args[0]]) and not (has_errors and isinstance(results[at], Exception)):
+                    results[at] = parsed(callback, results[at], options) if options else callback(results[at])
         return [*results]
 
     def _load_scripts(self) -> Steps[None]:
@@ -285,12 +324,20 @@ class Pipeline(_Pipelining, redis.client.Pipeline):
     def execute(self, raise_on_error: bool = True) -> list[Any]:
         """Execute the commands, and return their results."""
         stack = self.command_stack
-        steps = self._executed(stack, raise_on_error)
         try:
-            results = self._client.run_in_turn(steps) if stack or self.watching else []
+            results = self._results(stack, raise_on_error) if stack or self.watching else []
         finally:
             self.reset()
         return self._parsed(stack, results, raise_on_error)
+
+    def _results(self, stack: Stack, raise_on_error: bool) -> list[Any]:
+        (request, plan), refusal = self._planned(stack), []
+        try:
+            if plan:
+                return _Unparsed(self._client.execute_plain(request, {}, plan)[1])
+        except redis.ResponseError as error:
+            refusal.append(error)
+        return self._client.run_in_turn(self._executed(stack, raise_on_error, refusal))
 
 
 class AsyncPipeline(_Pipelining, redis.asyncio.client.Pipeline):  # type: ignore[misc]  # redis-py contradicts itself
@@ -305,9 +352,17 @@ class AsyncPipeline(_Pipelining, redis.asyncio.client.Pipeline):  # type: ignore
     async def execute(self, raise_on_error: bool = True) -> list[Any]:
         """Execute the commands, and return their results."""
         stack = self.command_stack
-        steps = self._executed(stack, raise_on_error)
         try:
-            results = await self._client.run_in_turn(steps) if stack or self.watching else []
+            results = await self._results(stack, raise_on_error) if stack or self.watching else []
         finally:
             await self.reset()
-        return [await one if isawaitable(one) else one for one in self._parsed(stack, results, raise_on_error)]
+        return [await one if hasattr(one, "__await__") else one for one in self._parsed(stack, results, raise_on_error)]
+
+    async def _results(self, stack: Stack, raise_on_error: bool) -> list[Any]:
+        (request, plan), refusal = self._planned(stack), []
+        try:
+            if plan:
+                return _Unparsed((await self._client.execute_plain(request, {}, plan))[1])
+        except redis.ResponseError as error:
+            refusal.append(error)
+        return await self._client.run_in_turn(self._executed(stack, raise_on_error, refusal))

@@ -1,7 +1,7 @@
-"""The clients of redis-py through which a client reaches single replicas. None of them repeats a request."""
+"""The clients of redis-py through which a client reaches single replicas, and their options."""
 
 import weakref
-from enum import Enum, auto
+from enum import IntEnum, auto
 from functools import partial
 from typing import Any
 
@@ -9,8 +9,9 @@ import redis
 import redis.asyncio
 
 from ..text import parse_address
-from .connections import AsyncPool, Pool, State, longer_timeout, replica_async
+from .connections import AsyncPool, Pool, State
 from .options import OF_POOL, UNIX, login_for, settings
+from .replica import AsyncReplica, Replica, has_short_way
 from .subscribers import roaming, roaming_async, subscriber_options
 
 # Without the option `socket_timeout`, a request that is not simply repeated gets this much more time. That makes the
@@ -18,7 +19,7 @@ from .subscribers import roaming, roaming_async, subscriber_options
 SLOW_S = 3.0
 
 
-class Use(Enum):
+class Use(IntEnum):
     """What the connections of a pool are for."""
 
     REDIRECTED = auto()  # a follower answers MOVED
@@ -35,6 +36,7 @@ class Replicas:
         self.options = settings(options, options.get("redis_connect_func"))
         self.state = State(self.options, login_for(options).renewable)
         self.slow_s = 0.0 if "socket_timeout" in options else SLOW_S
+        self.has_short_way = has_short_way(client, options)
         self.made: dict[tuple[str, Use], Any] = {}
 
     def of(self, address: str, use: Use = Use.REDIRECTED) -> Any:
@@ -60,8 +62,8 @@ class Replicas:
         if use is Use.PLAIN and self.slow_s:
             options["socket_timeout"] += self.slow_s
         kind, parser = (options.pop(name, None) for name in OF_POOL)
-        replica: Any = (replica_async if self._is_async else redis.Redis)(**options)
-        replica.parse_response = partial(_parse_async if self._is_async else _parse, self._client)
+        replica: Any = (AsyncReplica if self._is_async else Replica)(**options)
+        replica.owner, replica.has_short_way = self._client, self.has_short_way
         pool = replica.connection_pool  # only redis.Redis knows how its options become those of a pool
         pool.__class__, pool.state = AsyncPool if self._is_async else Pool, self.state
         pool.connection_kwargs |= {"parser_class": parser} if parser else {}
@@ -71,22 +73,3 @@ class Replicas:
 
 
 _UNIX_CONNECTIONS = redis.UnixDomainSocketConnection, redis.asyncio.UnixDomainSocketConnection
-
-
-def _parse(client: Any, connection: Any, name: Any, /, inner: Any = "", extra_s: float = 0.0, **options: Any) -> Any:
-    # The client reads each reply with its own callbacks. `inner` names the command within the request of a session.
-    client().used = connection
-    if not extra_s:
-        return client().parse_response(connection, inner or name, **options)
-    with longer_timeout(connection, extra_s):
-        return client().parse_response(connection, inner or name, **options)
-
-
-async def _parse_async(
-    client: Any, connection: Any, name: Any, /, inner: Any = "", extra_s: float = 0.0, **options: Any
-) -> Any:
-    client().used = connection
-    if not extra_s:
-        return await client().parse_response(connection, inner or name, **options)
-    with longer_timeout(connection, extra_s):
-        return await client().parse_response(connection, inner or name, **options)

@@ -92,7 +92,8 @@ class Cell(Protocol):
     addresses: tuple[str, ...]
     nodes: dict[str, str]
 
-    def executed(self, args: Args, options: dict[str, Any], deadline: float) -> Steps[Any]: ...
+    def first(self, args: Args, plan: Any, now: float, pid: int) -> Any: ...
+    def executed(self, args: Args, options: dict[str, Any], deadline: float, first: Any = None) -> Steps[Any]: ...
     def changes_here(self, args: Args, deadline: float) -> Steps[Any]: ...
     def listing(self, address: str, pause_s: float) -> Steps[str]: ...
     def is_unreached(self, address: str) -> bool: ...
@@ -225,19 +226,26 @@ class Router:
         text = f"{name.upper()} would reach only one cell of the cluster"
         return f"{text}: {OF_ONE_CELL[name]}" if name in OF_ONE_CELL else f"{text} in a transaction: send it alone"
 
-    def send(self, request: Callable[[], Args], options: dict[str, Any], deadline: float) -> Steps[Any]:
+    def cell_of(self, args: Args) -> Cell:
+        """Return the cell that has the request's slot, as far as known."""
+        if not self.is_active:
+            return self._single
+        slot = self._slot(args)
+        return slot is not None and self._owners[slot] or self.near
+
+    def send(
+        self, request: Callable[[], Args], options: dict[str, Any], deadline: float, first: Any = None
+    ) -> Steps[Any]:
         """Return the reply of the cell that has the request's slot. Each cell gets what `request` returns then."""
         setbacks = 0
         while True:
-            args, cell, slot = request(), self._single, None
-            if self.is_active:
-                slot = self._slot(args)
-                cell = slot is not None and self._owners[slot] or self.near
+            args = request()
+            cell = first.cell if first else self.cell_of(args)
             try:
-                return (yield from cell.executed(args, options, deadline))
+                return (yield from cell.executed(args, options, deadline, first))
             except Unserved as unserved:
                 yield from self._recover(unserved.args[0], setbacks, deadline)
-                if slot is None and cell is self.near and (others := [*self._layout.keys() - {cell}]):
+                if self._slot(args) is None and cell is self.near and (others := [*self._layout.keys() - {cell}]):
                     self.near = random.choice(others)
             except redis.ResponseError as error:
                 found = _REDIRECTION.fullmatch(f"MOVED {error}" if isinstance(error, MovedError) else str(error))
@@ -248,7 +256,7 @@ class Router:
                 for other in self._layout:  # the list may be a follower's, which is behind
                     if owner in other.nodes:
                         self._owners[int(found[1])] = other
-            setbacks += 1
+            setbacks, first = setbacks + 1, None
 
     # --- requests for all cells. Only a cell's own word about its slots is certain, so each is asked before and after
     def _confirm(self, cell: Cell, slots: Runs, deadline: float) -> Steps[None]:

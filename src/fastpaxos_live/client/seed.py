@@ -2,7 +2,7 @@
 
 import re
 import time
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from contextlib import suppress
 from math import ceil
 from typing import Any
@@ -16,9 +16,11 @@ from ..request_keys import full_name
 from ..request_kinds import Wait, bytes_of, is_unblocked, name_of, wait_of
 from ..text import InputError, parse_address
 from . import routing
-from .attempts import WAIT_S_MAX, Attempt
-from .cell import Cell, InCluster
+from .attempts import Attempt
+from .cell import Cell, First, InCluster
 from .connections import OF_STATE, UNASKED
+from .places import WAIT_S_MAX
+from .plans import READ, Plan, plan_of
 from .replicas import Replicas
 from .requests import OF_CONNECTION, refusal, waiting
 from .routing import Args, Steps
@@ -48,7 +50,30 @@ class Seed(Cell):
 
     def asked(self, args: Args, options: dict[str, Any], deadline: float = 0.0) -> Steps[Any]:
         """Return the reply to a command."""
-        words, deadline = list(split(args)), deadline or self.deadline()
+        if "call" not in options and (plan := plan_of(args)):
+            return self.plainly(args, options, plan, deadline or self.deadline())
+        return self._asked(args, options, deadline or self.deadline())
+
+    def begin(self, args: Args, plan: Plan, now: float, pid: int) -> First | None:
+        """Return the first attempt that `plainly` would make, or None if another request must precede it."""
+        if not self._replicas.has_short_way:
+            return None
+        if self.router.is_active:
+            return self.router.cell_of(args).first(args, plan, now, pid)
+        return None if self._is_waiting or self._denial else self.first(args, plan, now, pid)
+
+    def plainly(
+        self, args: Args, options: dict[str, Any], plan: Plan, deadline: float, first: First | None = None
+    ) -> Steps[Any]:
+        """Return the reply to a plain request. With `first`, the generator begins by yielding that attempt."""
+        if not first:
+            yield from self.meet(args, deadline, is_vital=False)
+        reply = yield from self.router.send(lambda: args, options | {"plan": plan}, deadline, first)
+        yield from self._list_members()
+        return reply
+
+    def _asked(self, args: Args, options: dict[str, Any], deadline: float) -> Steps[Any]:
+        words = list(split(args))
         name = full_name(words)
         if name in OF_CONNECTION and "call" not in options and (name != "hello" or len(words) > 1):
             raise refusal(name)
@@ -101,23 +126,27 @@ class Seed(Cell):
     def changes(self, args: Args) -> Steps[Any]:
         """Return the reply to FPL.CHANGES."""
         deadline = self.deadline()
-        yield from self.meet([*args], deadline)
+        yield from self.meet(args, deadline)
         reply = yield from self.router.changes(args, deadline)
         yield from self._list_members()
         return reply
 
-    def meet(self, words: list[Any], deadline: float, is_vital: bool = True) -> Steps[None]:
+    def has_met(self) -> bool:
+        """Return whether the client knows what its user may do, and whether there is a cluster."""
+        is_known = self._listed[0] and not (self._is_waiting or self._denial)
+        return bool(is_known) and self._replicas.state.hints is not UNASKED
+
+    def meet(self, words: Sequence[Any], deadline: float, is_vital: bool = True) -> Steps[None]:
         """List the members, if it matters for this request whether there is a cluster by now.
 
         It does for the first one, since the given addresses may be of several cells. Without `is_vital`, the caller
         asks again after a request that spans cells.
         """
-        is_due = not self._listed[0] or self._is_waiting or self._denial or self._replicas.state.hints is UNASKED
-        if self.router.is_active or not (is_due or is_vital and routing.spans_cells(words)):
+        if self.router.is_active or self.has_met() and not (is_vital and routing.spans_cells(words)):
             return
         for _ in self.addresses:
             with suppress(InputError):
-                yield from self._list(lambda args: self._repeated(args, {}, deadline))
+                yield from self._list(lambda args: self._repeated(args, {"plan": READ}, deadline))
             if not self._is_waiting:
                 break
             self._leave(self.address)  # another address may be of a cell that knows the cluster
@@ -135,7 +164,7 @@ class Seed(Cell):
         self._listed = address, time.monotonic()
 
         def ask(args: Args) -> Steps[Any]:
-            return (yield Attempt(self._replicas.of(address), args, {}, 0.0))
+            return (yield Attempt(self._replicas.of(address), args, {"plan": READ}, 0.0))
 
         with suppress(redis.RedisError, InputError):  # the request itself has succeeded
             yield from self._list(ask)
@@ -157,7 +186,7 @@ class Seed(Cell):
     def _take_hints(self, ask: Callable[[Args], Steps[Any]]) -> Steps[None]:
         state, before, hints = self._replicas.state, self._replicas.state.hints, None
         with suppress(redis.ResponseError):
-            hints = name_of((yield from ask(("HELLO FPL",)))).split()
+            hints = name_of((yield from ask(("HELLO", b"FPL")))).split()
         state.hints = frozenset(hints or ())
         if "-readwrite" in before - state.hints:  # this connection has begun without it
             with suppress(redis.ResponseError):
