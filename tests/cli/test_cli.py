@@ -106,7 +106,7 @@ def test_an_interrupt_before_the_command_begins() -> None:
         from fastpaxos_live.cli import main
         main()
     """
-    done = subprocess.run([sys.executable, "-c", script, "--help"], capture_output=True, text=True)
+    done = subprocess.run([sys.executable, "-c", script, "status"], capture_output=True, text=True)
     assert (done.returncode, done.stdout, done.stderr) == (1, "", "fastpaxos-live: interrupted\n")
 
 
@@ -204,6 +204,15 @@ def test_a_first_start_that_was_cut_short_is_completed(tmp_path: Path) -> None:
     assert cell.id == before
     assert [replica.client.port for replica in cell.replicas] == [7001, 7002, 7003]
     assert not (whole / DRAFT).exists()
+
+
+@pytest.mark.parametrize(("args", "unneeded"), [
+    (["--help"], "typer"), (["version"], "typer"), (["stauts"], "typer"), (["status", "--help"], "structlog"),
+])  # fmt: skip
+def test_a_quick_answer_needs_few_imports(args: list[str], unneeded: str) -> None:
+    program = f"import sys; from fastpaxos_live.cli.application import run; run({args}); print(*sys.modules)"
+    done = subprocess.run([sys.executable, "-c", program], capture_output=True, text=True, check=True)
+    assert {unneeded, "numpy", "fastpaxos_live._core"}.isdisjoint(done.stdout.splitlines()[-1].split())
 
 
 def test_a_replica_imports_only_what_it_runs() -> None:

@@ -21,7 +21,7 @@ def main() -> None:
             sys.modules.setdefault("rich", None)  # type: ignore[arg-type]
             gc.disable()  # until `serve` has its imports: they make little garbage, and searching it takes a fifteenth
             import_module(f"{__name__}.serve_early").begin(sys.argv[2:])
-        application = import_module(f"{__name__}.application")  # slow: Ctrl-C may come first
+        application = import_module(f"{__name__}.application")  # late: Ctrl-C may come first
     except KeyboardInterrupt:
         sys.exit("fastpaxos-live: interrupted")
     except MemoryError:

@@ -1,7 +1,7 @@
 """The command line. Exit codes: 0 success, 1 the command failed, 2 wrong usage.
 
-Each command has a module of its name. An error is one line on stderr, never a traceback; `sim` adds the events that led
-to a violation.
+Each command has a module of its name, and only that of the requested one is imported. An error is one line on stderr,
+never a traceback; `sim` adds the events that led to a violation.
 """
 
 import os
@@ -11,20 +11,15 @@ from importlib import import_module
 from io import TextIOWrapper
 from keyword import iskeyword
 from pathlib import PurePath
-from typing import Annotated
-
-import typer
-from typer.exceptions import TyperException
+from typing import TYPE_CHECKING
 
 from ..ops.errors import CommandFailed
 from ..text import InputError, escape, hide_passwords
-from .catalog import EXAMPLES, FIRST_STEPS, GROUPS
-from .output.help import WithExamples, grouped
-from .version import version as print_version
+from . import overview
+from .catalog import COMMANDS, EXAMPLES
 
-# Only the module of the requested one is imported: a replica starts in half the time without the dependencies of the
-# simulator and of the other commands' clients.
-COMMANDS = tuple(name for commands in GROUPS.values() for name in commands)
+if TYPE_CHECKING:
+    import typer
 
 # Those that connect to a cell, and share the options of `access.py`.
 _TOOLS = (
@@ -35,34 +30,20 @@ _TOOLS = (
 INTERRUPTED = 130  # what typer returns for a KeyboardInterrupt in a command
 
 
-def _version(asked: bool) -> None:
-    if asked:
-        print_version()
-        raise typer.Exit
-
-
-def options(
-    version: Annotated[
-        bool,
-        typer.Option("--version", help="Print the version and its level.", callback=_version, is_eager=True),
-    ] = False,
-) -> None:
-    """Run a replicated key-value store that speaks the Redis protocol."""
-
-
 def application(args: list[str]) -> typer.Typer:
-    """Return the application with the command that the arguments name, or with all commands for help and errors."""
+    """Return the application with the command that the arguments name, or else with all commands."""
+    import typer  # late: `overview` answers without it
+
+    from .output.help import WithExamples
+
     app = typer.Typer(
-        name="fastpaxos-live",
-        cls=grouped(GROUPS),
-        epilog="\n".join(FIRST_STEPS),
-        no_args_is_help=True,
+        name=overview.PROGRAM,
         add_completion=False,
         pretty_exceptions_enable=False,
         rich_markup_mode=None,
-        context_settings={"help_option_names": ["-h", "--help"]},
+        context_settings={"help_option_names": [*overview.HELP_OPTIONS]},
     )
-    app.callback()(options)
+    app.callback()(lambda: None)  # or typer would take a single command for the whole program
     for name in args[:1] if args and args[0] in COMMANDS else COMMANDS:
         module = f"{name}_" if iskeyword(name) else name
         names = vars(import_module(f".{module}", __package__))
@@ -100,19 +81,19 @@ def run(args: list[str]) -> int:
         return fail(without_passwords(text, args), code, without_passwords(more, args))
 
     try:
-        command = typer.main.get_command(application(args))
-        code = command.main(args or ["--help"], "fastpaxos-live", standalone_mode=False) or 0
+        words = args[args[:1] == ["--"] :]
+        code = 0 if overview.answer(words) else _run_command(words)
         sys.stdout.flush()
         if code == INTERRUPTED:
             return fail("interrupted", 1)
-        return code if args else 2
-    except TyperException as error:
-        return refuse(error.format_message().replace("Value error, ", ""), error.exit_code)  # pydantic's prefix
+        return code if words else 2
+    except _Misused as error:
+        return refuse(*error.args)
     except InputError as error:
         return refuse(str(error), 2)
     except CommandFailed as error:
         return refuse(str(error), 1, error.more)
-    except (typer.Abort, KeyboardInterrupt):
+    except KeyboardInterrupt:
         return fail("interrupted", 1)
     except BrokenPipeError:
         return fail("standard output was closed", 1)
@@ -120,6 +101,23 @@ def run(args: list[str]) -> int:
         with suppress(OSError):
             sys.stdout.close()
         return refuse(f"{error.filename or 'standard output'}: {error.strerror or error}", 1)
+
+
+class _Misused(Exception):
+    """An error of typer, with its text and its exit code."""
+
+
+def _run_command(args: list[str]) -> int:
+    import typer
+    from typer.exceptions import TyperException
+
+    try:
+        return typer.main.get_command(application(args)).main(args, overview.PROGRAM, standalone_mode=False) or 0
+    except TyperException as error:
+        text = error.format_message().replace("Value error, ", "")  # pydantic's prefix
+        raise _Misused(text, error.exit_code) from None
+    except typer.Abort:
+        return INTERRUPTED
 
 
 def without_passwords(text: str, args: list[str]) -> str:

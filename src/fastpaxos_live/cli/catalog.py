@@ -47,6 +47,8 @@ GROUPS = {
     },
 }
 
+COMMANDS = tuple(name for commands in GROUPS.values() for name in commands)
+
 FIRST_STEPS = ("up --detach --standalone", "import redis://127.0.0.1:6379", "status", "down", "help backup")
 
 EXAMPLES = {

@@ -5,14 +5,11 @@ import os
 from dataclasses import replace
 from pathlib import Path
 
-import structlog
-
 from ..text import InputError, Stream
 from ..text.passwords import PASSWORD, PASSWORD_BYTES_MAX, REQUIREPASS, password_of
 from .cell import CellConfig
+from .logs import logger
 from .secret import read_private
-
-log = structlog.get_logger()
 
 SETTING = "[cell] requirepass_file"
 USUAL_NAME = "password"  # of that file, as `init` writes it
@@ -47,5 +44,6 @@ def with_password(cell: CellConfig) -> CellConfig:
     """Return the configuration with which a replica serves: its password is read. Raises ConfigError."""
     password = read_password(cell)
     if password is None and (os.environ.get(PASSWORD) or os.environ.get(f"{PASSWORD}_FILE")):
-        log.warning(f"this replica demands no password: {PASSWORD} is for tools and clients, {REQUIREPASS} sets one")
+        text = f"this replica demands no password: {PASSWORD} is for tools and clients, {REQUIREPASS} sets one"
+        logger().warning(text)
     return replace(cell, password=password)

@@ -11,8 +11,6 @@ import secrets
 import stat
 from pathlib import Path
 
-import structlog
-
 from ..disk.names import META
 from ..peers.handshake import SECRET_BYTES
 from ..peers.secret import Secret
@@ -20,8 +18,7 @@ from ..text import InputError, Stream
 from ..text.hosts import is_loopback
 from .cell import CellConfig, ConfigError
 from .durable import write_file
-
-log = structlog.get_logger()
+from .logs import logger
 
 TEXT_BYTES = 2 * SECRET_BYTES
 FILE_BYTES_MAX = 1024  # with white space around the digits
@@ -34,7 +31,7 @@ def cell_secret(cell: CellConfig, *, new: bool) -> Secret | None:
     """
     secret = _of_file(cell, new) if cell.secret_value is None else Secret.of(cell.secret_value)
     if secret is not None and secret.step is not None:
-        log.warning("the secret is being changed: two are accepted", last_step=secret.step)
+        logger().warning("the secret is being changed: two are accepted", last_step=secret.step)
     return secret
 
 
@@ -45,11 +42,11 @@ def _of_file(cell: CellConfig, new: bool) -> Secret | None:
             raise ConfigError(
                 "[cell] secret is not set, so any user of this machine could read and write all data at the peer port, "
                 "without the password: add a secret, or set [cell] insecure = true or FASTPAXOS_INSECURE=true")
-        log.warning("[cell] secret is not set: any host that reaches the peer port may act as a replica")
+        logger().warning("[cell] secret is not set: any host that reaches the peer port may act as a replica")
         return None
     if new and may_make_secret(cell) and make_secret(path):
         is_local = all(is_loopback(replica.peer.host) for replica in cell.replicas)
-        tell = log.info if is_local else log.warning  # other machines may have made their own
+        tell = logger().info if is_local else logger().warning  # other machines may have made their own
         tell("created the cell's secret: copy this file to every replica's machine", file=str(path))
     try:
         return read_secret(path)
@@ -119,7 +116,8 @@ def read_private(path: Path, setting: str, what: str, bytes_max: int) -> bytes:
             if not os.fstatvfs(file).f_flag & os.ST_RDONLY:
                 raise ConfigError(f"{setting}: {path} is accessible to other users (mode {mode}): chmod 600 {path}")
             # Docker mounts secrets with 0444 and Kubernetes with 0644, for one container; chmod is impossible there.
-            log.warning(f"other users can access the cell's {what}: mount it with mode 0440", file=str(path), mode=mode)
+            text = f"other users can access the cell's {what}: mount it with mode 0440"
+            logger().warning(text, file=str(path), mode=mode)
         return os.read(file, bytes_max + 1)
     except OSError as error:
         raise ConfigError(f"{setting}: {path}: {error.strerror}") from None
