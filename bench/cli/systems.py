@@ -19,6 +19,7 @@ from ..load.redis_benchmark import KEYS
 from ..report import report, timeline
 from ..report.results import OUT
 from ..runs import beside as beside_run
+from ..runs import clients as clients_run
 from ..runs import collections as collections_run
 from ..runs import commands as commands_run
 from ..runs import failover as failover_run
@@ -217,9 +218,15 @@ def _proxy(as_json: bool, out: Path, rounds: int | None, seconds: float | None) 
     run(partial(proxy_run.run, rounds or 5, seconds or 1.0), proxy_run.show, as_json, out)
 
 
+def _clients(as_json: bool, out: Path, rounds: int | None, seconds: float | None) -> None:
+    run(partial(clients_run.run, rounds or 5, seconds or 0.2), clients_run.show, as_json, out)
+
+
 def beside(
     load: Annotated[
-        str, typer.Argument(metavar="PRESET|WORKLOAD", help="quick, scripts, collections, tls, proxy, or a workload.")
+        str,
+        typer.Argument(
+            metavar="PRESET|WORKLOAD", help="quick, scripts, collections, tls, proxy, clients, or a workload."),
     ] = "quick",
     as_json: AsJson = False,
     out: Out = OUT,
@@ -233,12 +240,12 @@ def beside(
     """Set a cell beside Redis under one load, with every write on disk.
 
     `quick` has SET and GET on both cores, `scripts` a Lua script, `collections` the other types and their memory, and
-    `tls` TLS on all connections. These four are also commands of their own. `proxy` sets the proxy beside HAProxy. A
-    workload is a file, or a preset that `workloads` lists.
+    `tls` TLS on all connections. These four are also commands of their own. `proxy` sets the proxy beside HAProxy, and
+    `clients` the Python client beside other libraries. A workload is a file, or a preset that `workloads` lists.
     """
     presets: dict[str, Callable[..., None]] = {
         "quick": quick, "scripts": scripts, "tls": tls, "collections": partial(collections, redis=redis),
-        "proxy": _proxy,
+        "proxy": _proxy, "clients": _clients,
     }  # fmt: skip
     if load.lower() in presets:
         if redis and load.lower() != "collections":

@@ -12,7 +12,7 @@ _SETS = "SET:1x1:5,SET:50x1,SET:50x16"
 OF_MANUAL = (
     f"{_PEERS} --load {_SETS},GET:50x1,GET:50x16,SET:16x1:64K,HSET:50x1,ZADD:50x16,scripts,bullmq",
     f"{_PEERS} --sync {CLOUD_SYNC_MS}ms --delay {CLOUD_DELAY_MS}ms --load {_SETS}",
-    'peers --beside "embedded log" --beside pysyncobj --load log',
+    'peers --beside "embedded log" --beside pysyncobj --load log', "beside clients",
     "sweep --quick", "failover --times 10 --beside valkey", "outage",
     *(f"failover --times 3 --fault {fault}" for fault in ("stop", "cut", "hang", "transfer")),
     "latency --commits", "commands --saturated --cores 16", "recovery", "table1 --no-snapshots --seconds 3",
@@ -33,7 +33,7 @@ _KINDS = {"--cells": "cells", "--commits": "commits", "--saturated": "saturation
 
 def kind_of(line: Sequence[str]) -> str:
     """Return the kind of the result that a command saves, which names its file."""
-    return next((_KINDS[word] for word in line if word in _KINDS), line[0])
+    return next((_KINDS[word] for word in line if word in _KINDS), line[line[0] == "beside"])
 
 
 def chosen(only: Sequence[str]) -> list[list[str]]:

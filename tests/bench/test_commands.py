@@ -365,6 +365,14 @@ def test_the_logs_of_a_failed_run_go_to_a_file(tmp_path, capsys):
 
 
 @pytest.mark.long
+def test_beside_clients(tmp_path: Path) -> None:
+    result = result_of(tmp_path, "beside", "clients", "--rounds", "1", "--seconds", "0.1", kind="clients")
+    assert len(result["rows"]) == 11
+    for row in result["rows"]:
+        assert row["results"]["Client"]["cpu_us"] > 0 and row["results"]["redis-py with hiredis"]["cpu_us"] > 0
+
+
+@pytest.mark.long
 @pytest.mark.timed  # the reference core has a minute to write all keys
 @pytest.mark.usefixtures("redis_tools")
 def test_quick(tmp_path: Path) -> None:
