@@ -1,6 +1,6 @@
 """The compiled core: the same names as `reference_core`, and single steps and counts for tests and benchmarks."""
 
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from typing import Any
 
 from . import interfaces
@@ -57,3 +57,35 @@ class Replayer:
         """Hand over the keys that clients delete: `take` gets a database, and a chunk as a snapshot has them."""
     def drain_repeated(self) -> list[tuple[int, bytes]]:
         """Return a database and a key for each time that one was handed over again."""
+
+class Executor:
+    """Databases with any numbers, on which the requests of a file run. An error comes as its reply, and b"" means none.
+
+    A list whose only member ends with `mark` is a stand-in for a value that no cell can hold.
+    """
+
+    selected: int  # the database
+    in_transaction: bool
+    mark: bytes | None  # None: there are no stand-ins
+
+    def __init__(self, plain: set[bytes], timeless: set[bytes], expired_ms: int, least_ms: int) -> None:
+        """`feed` and `find` remove a key with a deadline up to `expired_ms`. `feed` runs the `timeless` at time 0."""
+    def feed(self, data: bytes, time_ms: int) -> tuple[int, int]:
+        """Execute the first requests; return their bytes and their number.
+
+        It takes SELECT, MULTI, EXEC and the `plain` commands, as whole arrays. It stops before any other request, and
+        before one that fails, names a stand-in, or has an absolute deadline below `least_ms`.
+        """
+    def load(self, data: bytes, database: int, time_ms: int) -> bytes:
+        """Execute all requests, whatever their keys are, up to the first error."""
+    def encode(self, words: list[bytes]) -> tuple[bytes, bytes]:
+        """Return the operation of a request, or b"" and its reply."""
+    def run(self, op: bytes, target: int, time_ms: int) -> bytes:
+        """Run an operation of `encode`. `target` is the database that COPY and MOVE know as 1."""
+    def find(self, database: int, key: bytes) -> tuple[str, int, bytes] | None:
+        """Return the type and the deadline of a key, and its member if it is a stand-in."""
+    def databases(self) -> list[int]: ...
+    def swap(self, one: int, other: int) -> None: ...
+    def clear(self, database: int) -> None: ...
+    def chunks(self, database: int) -> Iterator[tuple[int, bytes]]:
+        """Yield all keys as a snapshot has them: the number in each chunk, and its bytes. Raises ValueError."""

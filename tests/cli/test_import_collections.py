@@ -6,7 +6,9 @@ import pytest
 from tests.cli.test_import_files import LATE
 from tests.kit.payloads import DUMPS
 
-from fastpaxos_live.codec.rdb_items import Consumer, Group, Message, Pending, State
+from fastpaxos_live.codec.rdb import packed_string
+from fastpaxos_live.codec.rdb_items import Consumer, Group, Message, Pending, Run, State
+from fastpaxos_live.codec.rdb_write import pack_collection
 from fastpaxos_live.ops.migrate import compound
 from fastpaxos_live.ops.migrate.compound import Compound, Items
 from fastpaxos_live.ops.migrate.entries import Format, fields_of, lines_of
@@ -40,7 +42,8 @@ def read(path, data=None, longest=1 << 20):
 
 
 def without_consumer_times(keys):
-    return [key._replace(items=[one[:2] if isinstance(one, Consumer) else one for one in key.items]) for key in keys]
+    return sorted(
+        key._replace(items=[one[:2] if isinstance(one, Consumer) else one for one in key.items]) for key in keys)
 
 
 @pytest.mark.parametrize("piece_bytes", [1, compound.PIECE_BYTES])
@@ -53,6 +56,22 @@ def test_all_types_return_from_an_export(tmp_path, monkeypatch, piece_bytes):
     assert read(tmp_path, text) == (KEYS, {})
     found, left = read(tmp_path, b"".join(lines_of(keys, Format.RESP)))
     assert (without_consumer_times(found), left) == (without_consumer_times(KEYS), {})
+
+
+@pytest.mark.parametrize("key", [b"s", b"s" * 1000])
+def test_a_long_stream_returns_from_its_runs(tmp_path, key):
+    ids = [*range(2, 12_000, 2), 1 << 127, (1 << 128) - 1]
+    messages = [Message(id, [b"f", b"%d" % id * (1 if id % 1000 else 2000)]) for id in ids]
+    pending = [Pending(b"g", b"c", id, 5, 2) for id in (1, 700, 5001)]
+    items = [*messages, State(ids[-1], 5001, 7000), Group(b"g", 5001, 5), Consumer(b"g", b"c", 7, 6), *pending]
+    wanted = [Compound(key, "stream", Items(items))]
+    payload = pack_collection("stream", items, for_7_2=True)
+    found, _ = read(tmp_path, b"REDIS0011" + payload[:1] + packed_string(key) + payload[1:-10] + b"\xff" + bytes(8))
+    assert found == wanted and isinstance(next(found[0].items.packed_pieces())[0], Run)
+    assert (found[0].items.count, found[0].items.longest) == (wanted[0].items.count, wanted[0].items.longest)
+    for format in Format:
+        again, _ = read(tmp_path, b"".join(lines_of(found, format)))
+        assert without_consumer_times(again) == without_consumer_times(wanted)
 
 
 @pytest.mark.parametrize(

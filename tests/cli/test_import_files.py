@@ -16,6 +16,7 @@ from fastpaxos_live.ops.migrate.entries import Format, lines_of
 from fastpaxos_live.ops.migrate.read import files, rdb, records
 from fastpaxos_live.ops.migrate.read.source import url_of
 from fastpaxos_live.ops.migrate.read.tally import Tally
+from fastpaxos_live.spec.operations import BITOP_BYTES_MAX
 from fastpaxos_live.testing import request
 from fastpaxos_live.text import InputError
 from fastpaxos_live.text import files as text_files
@@ -63,6 +64,7 @@ def test_each_form_gives_the_same_keys(tmp_path, form):
 def test_a_record_may_end_anywhere_in_a_piece(tmp_path, monkeypatch, size):
     monkeypatch.setattr(records, "READ_CHARACTERS", size)
     monkeypatch.setattr(text_files, "PIECE_CHARACTERS", size)
+    monkeypatch.setattr(text_files, "BLOCK_CHARACTERS", size)
     for form in ("lines", "array", "indented array", "table with gaps"):
         assert read(tmp_path, FORMS[form]) == (KEYS, {})
 
@@ -71,7 +73,8 @@ def test_a_record_may_end_anywhere_in_a_piece(tmp_path, monkeypatch, size):
 def test_all_bytes_return_from_an_export(tmp_path, format):
     keys = [Entry(b"", b""), Entry(bytes(range(256)), b"\r\n", (1 << 63) - 1), Entry(b"k", "\x9b\u2028\x7f".encode())]
     text = b"".join(lines_of(keys, format))
-    assert read(tmp_path, text) == (keys, {})
+    found, left = read(tmp_path, text)
+    assert (sorted(found), left) == (sorted(keys), {})
     assert format == Format.RESP or text.decode().replace("\n", "").isprintable()
 
 
@@ -94,6 +97,74 @@ def test_no_key_expires_within_a_server_s_log_of_any_name(tmp_path):
 def test_values_and_databases_that_a_cell_lacks_are_carried_along(tmp_path):
     text = "SELECT 20\nSET a 1\nARSET b 0 x\nRENAME b c\nMOVE a 0\nCOPY c d DB 0\nEXPIRE c 0"
     assert read(tmp_path, text) == ([Entry(b"a", b"1")], {"of type array": 1})
+
+
+def requests(*lines):
+    return b"".join(request(*line.encode().split()) for line in lines)
+
+
+@pytest.mark.parametrize("lines", [
+    ["SELECT 20", "SET a 1", "ARSET b 0 x", "RENAME b c", "MOVE a 0", "COPY c d DB 0", "SWAPDB 20 300", "INCR c"],
+    ["SET a 5 PXAT 1500000000000", "SET b 5 EXAT 1", "INCR a", "MULTI", "SADD s 1", "EXEC", "FLUSHDB", "SET c 1"],
+    ["SADDEX s 9 1", "RPUSH l a", "SADD s 2", "SUNIONSTORE u s", "SORT l BY x STORE m", "JSON.SET j . 1", "DEL s"],
+    ["HSET h a 1", "HPEXPIREAT h 5 FIELDS 1 a", "HINCRBY h a 7", "SET a 5 PXAT 1500000000000", "APPEND a x"],
+    ["SET a 1", "PEXPIREAT a 1900000000"], ["SADDEX s 9 1", "INCR s"], ["MULTI", "EXEC now"], ["SELECT -1"],
+])  # fmt: skip
+@pytest.mark.parametrize("name", ["keys", "keys.aof"])
+def test_the_core_does_with_arrays_what_is_done_with_lines(tmp_path, name, lines):
+    """Only whole arrays are fed to the core."""
+    def outcome(data):
+        (tmp_path / name).write_bytes(data)
+        try:
+            return read(tmp_path / name)
+        except InputError as error:
+            return str(error)
+
+    assert outcome(requests(*lines)) == outcome("\n".join(lines).encode())
+
+
+def test_a_log_keeps_a_field_whose_deadline_has_passed(tmp_path):
+    lines = "HSET h a 1", "HPEXPIREAT h 5 FIELDS 1 a", "HSETEX h FXX PXAT 5 FIELDS 1 b 2", "HPERSIST h FIELDS 2 a b"
+    (tmp_path / "keys.aof").write_bytes(requests(*lines))
+    [found], _ = read(tmp_path / "keys.aof")
+    assert sorted(found.items) == [(b"a", b"1"), (b"b", b"2")]
+
+
+def test_requests_follow_a_dump(tmp_path):
+    dump = b"REDIS0009\xfa\x0caof-preamble\xc0\x01\xfc" + (5).to_bytes(8, "little") + b"\0\1a\0015\xff" + bytes(8)
+    assert read(tmp_path, dump + requests("PERSIST a", *["INCR a"] * 70_000)) == ([Entry(b"a", b"70005")], {})
+
+
+def test_bitop_takes_more_than_in_a_cell(tmp_path):
+    last = BITOP_BYTES_MAX // 2
+    data = requests(f"SETRANGE a {last} x", "BITOP AND b a a", "DEL a")
+    assert read(tmp_path, data, BITOP_BYTES_MAX // 2) == ([], {"longer than the cell allows": 1})
+
+
+@pytest.mark.parametrize("line", [
+    '{"key": "a", "value": -0}', '{"key": "a", "value": 0, "expires_ms": -1}', '{"key": "a", "value": 1.10}',
+    '{"key": 5, "value": 123456789012345678901234567890}', '{"key_base64": "/w==", "value_base64": "Q Q=="}',
+    '{"key": "a", "value_base64": "QQ="}', '{"key": "a", "value": "\\ud800"}', '{"key": "a", "value": "\t"}',
+    '{"key": "a", "value": "1", "value_base64": "QQ=="}', '{"key": "a", "value": "1", "type": "none"}',
+    '{"key": "a", "value": "1", "expires_ms": 1900000000}', f'{{"key": "a", "value": "1", "expires_ms": {LATE}000}}',
+    '{"key": "a", "value": "1", "database": 16}', '{"key": "a", "type": "set", "value": ["a", 1, "a"], "database": 3}',
+    '{"key": "a", "type": "zset", "value": {"a": -0, "b": 1e100, "c": "inf"}}', '{"key": "a", "value": ["1"]}',
+    '{"key": "a", "type": "zset", "value": {"a": 1e-400}}', '{"key": "a", "type": "hash", "value": {"a": null}}',
+    '{"key": "a", "type": "hash", "value_base64": {"QQ==": "/w=="}}', '{"key": "a", "type": "list", "value": []}',
+    '{"key": "a", "type": "list", "value": ["1"], "more": true}\n{"key": "a", "type": "list", "value": ["2"]}',
+    '{"key": "a", "value": "' + "x" * 101 + '"}',
+])  # fmt: skip
+def test_lines_of_json_give_what_an_array_gives(tmp_path, line):
+    """Only lines are read in batches."""
+    def outcome(text):
+        try:
+            keys, _ = read(tmp_path, text, 100)
+        except InputError as error:
+            return str(error)
+        return repr([key if isinstance(key, Entry) else key._replace(items=[*key.items]) for key in keys])
+
+    text = f"{ROW * 3}{line}\n{ROW}"
+    assert outcome(text) == outcome(f"[{text}]")
 
 
 ROW = '{"key": "a", "value": "1"}\n'
@@ -136,6 +207,10 @@ ROW = '{"key": "a", "value": "1"}\n'
         ("key,value\na\n", "line 2: fewer cells"),
         ('key,value\na,"1\nb,2\n', "line 2: unexpected end of data"),
         (b"key,value\na,\xe9\n", "line 2: this is not UTF-8"),
+        (ROW.encode() * 3000 + b'{"key": "\xe9"}', "line 3001: this is not UTF-8"),
+        (ROW * 3000 + "{}", "line 3001: expected either key"),
+        (requests(*["INCR a"] * 5000, "LPOP a"), "request 5001: 'LPOP': WRONGTYPE"),
+        (requests("SET a 1", "SET a 1").replace(b"1\r\n*", b"1..*"), "request 1: an argument does not end"),
         (request(b"SET", b"a", b"123")[:-3], "request 1: the file ends within it"),
         (request(b"SET", b"a", b"1\n2").replace(b"1\n2", b"1\r\n2"), "does not end after the 3 bytes"),
         (request(b"MULTI") + request(b"SET", b"a", b"1"), "between MULTI and EXEC"),

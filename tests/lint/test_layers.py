@@ -86,7 +86,8 @@ C_ONLY = {
     "commands/args",  # ... and this in commands/call and commands/request
     "api/ports", "log/stopwatch",  # for compiled edges
     "api/counts",  # for benchmarks
-    "api/losses", "api/replayer", "store/salvage",  # for tools, which always use the compiled core
+    "api/losses", "api/replayer", "api/executor", "store/salvage",  # for tools, which always use the compiled core
+    "commands/streams_arrays",  # the part of streams_fields that the tools include
     "api/deferred",  # the reference has this in replica/transaction
     "replica/invariants",  # of debugging builds
     "api/heap", "store/block", "store/edit",  # Python manages its own memory

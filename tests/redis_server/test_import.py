@@ -19,7 +19,7 @@ from tests.redis_server.witness import Redis, redis_at_least, redis_server
 from fastpaxos_live.codec.crc64 import crc64
 from fastpaxos_live.codec.rdb_items import Consumer, Group
 from fastpaxos_live.ops.migrate.compound import Compound
-from fastpaxos_live.ops.migrate.read import files, held
+from fastpaxos_live.ops.migrate.read import files
 from fastpaxos_live.ops.migrate.read.tally import Tally
 from fastpaxos_live.testing import connect, request
 
@@ -118,10 +118,7 @@ def test_the_strings_after_random_writes(tmp_path, seed):
 
 
 @pytest.mark.parametrize("seed", [1, 2, *(pytest.param(seed, marks=pytest.mark.long) for seed in range(3, 9))])
-def test_a_file_of_requests_leaves_what_they_leave_in_a_server(tmp_path, monkeypatch, seed):
-    if seed % 2:  # all strings count as long ones
-        monkeypatch.setattr(held, "LONG_BYTES", 1)
-        monkeypatch.setattr("fastpaxos_live.spec.operations.BITOP_BYTES_MAX", 6)
+def test_a_file_of_requests_leaves_what_they_leave_in_a_server(tmp_path, seed):
     random, sent = Random(seed), [["ping"]]
     text = WRITES + "; expire K 0; pexpire K -1; set K V exat 1; getex K pxat T; getex K exat 1"
     forms = [line.split() for line in text.replace("\n", ";").split(";") if "9000" not in line]

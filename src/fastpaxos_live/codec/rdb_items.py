@@ -25,6 +25,17 @@ class Message(NamedTuple):
     fields: list[bytes]  # names and values in turn
 
 
+class Run(NamedTuple):
+    """Sound messages in order, which stand for as many items. Only the tools' compiled code makes and reads one."""
+
+    id: int  # of the first one
+    last_id: int
+    length: int
+    size: int  # as `Items` counts
+    longest: int  # as in `Items`
+    data: bytes
+
+
 class State(NamedTuple):
     """What XSETID sets."""
 
@@ -71,9 +82,11 @@ def sound_stream(items: Iterable[Item]) -> Iterator[Item]:
     has_state = False
     known: set[Item] = set()  # (group,), (group, consumer) and (group, pending id)
     for item in items:
-        if isinstance(item, Message):
-            if has_state or item.id <= top:
-                raise Malformed(f"the entry {id_text(item.id)} is out of order")
+        if isinstance(item, Message | Run) and (has_state or item.id <= top):
+            raise Malformed(f"the entry {id_text(item.id)} is out of order")
+        if isinstance(item, Run):
+            top, length = item.last_id, length + item.length
+        elif isinstance(item, Message):
             if not item.fields or len(item.fields) % 2:
                 raise Malformed(f"the entry {id_text(item.id)} needs fields, each with a value")
             top, length = item.id, length + 1

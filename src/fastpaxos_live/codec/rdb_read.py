@@ -7,7 +7,7 @@ from struct import Struct
 
 from ..spec.collections import FIELD_DEADLINE_MAX
 from .rdb import RDB_ENCODED, RDB_LZF, expand_lzf
-from .rdb_items import HASH, ID_HALF, LIST, SET, STREAM, ZSET, Consumer, Group, Item, Message, Pending, State
+from .rdb_items import HASH, ID_HALF, LIST, SET, STREAM, ZSET, Consumer, Group, Item, Message, Pending, Run, State
 from .rdb_packed import Element, Malformed, of_intset, of_listpack, of_ziplist, text_of
 from .score import parse_score
 
@@ -164,7 +164,8 @@ class ValueReader(ABC):
     def _stream(self, kind: int) -> Iterator[Item]:
         version, length, first = STREAMS[kind], 0, 0
         for message in self._parts(kind, self.number()):
-            length, first = length + 1, first if length else message[0]
+            first = first if length else message[0]
+            length += message.length if isinstance(message, Run) else 1
             yield message
         if self.number() != length:
             raise Malformed("a stream does not have the length that it states")

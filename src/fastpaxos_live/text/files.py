@@ -15,6 +15,7 @@ from .messages import InputError
 STANDARD = "-"  # the name of standard input or output
 HEAD_BYTES = 512  # enough to recognize any format
 PIECE_CHARACTERS = 1 << 20
+BLOCK_CHARACTERS = 1 << 16
 
 UNREADABLE = {
     rb"\x04\x22\x4d\x18": "it is compressed with lz4: unpack it with `lz4 -d`",
@@ -61,6 +62,7 @@ class Stream(io.BufferedReader):
         self.label = label  # its name in messages
         self.head = source.head  # its first HEAD_BYTES
         self.compressed = compressed  # whether these bytes come from a decompressor
+        self.in_blocks = False  # whether the further `pieces` may have several lines, and end anywhere
 
     def pieces(self) -> Iterator[str]:
         """Yield the lines of the text with their ends, a long line in several pieces. Raises InputError."""
@@ -75,14 +77,20 @@ class Stream(io.BufferedReader):
         text = io.TextIOWrapper(self, encoding.name, errors, newline="")
         number, before = 1, ""
         try:
-            while piece := text.readline(PIECE_CHARACTERS):
-                if not piece.isascii() and re.search("[\udc80-\udcff]", piece):
+            while piece := text.read(BLOCK_CHARACTERS) if self.in_blocks else text.readline(PIECE_CHARACTERS):
+                if not piece.isascii() and (bad := re.search("[\udc80-\udcff]", piece)):
+                    number += _line_ends(before, piece[: bad.start()])
                     raise InputError(f"{self.label}, line {number}: this is not UTF-8 text; save the file as UTF-8")
-                number += piece[-1] in "\r\n" and (before[-1:], piece) != ("\r", "\n")
+                number += _line_ends(before, piece)
                 before = piece
                 yield piece
         except UnicodeError:
             raise InputError(f"{self.label} begins as UTF-16 text, but is damaged or cut short") from None
+
+
+def _line_ends(before: str, piece: str) -> int:
+    lone_returns = piece.count("\r") - piece.count("\r\n") if "\r" in piece else 0
+    return piece.count("\n") + lone_returns - (before[-1:] == "\r" and piece[:1] == "\n")
 
 
 def unpacked(file: Any, label: str) -> Stream:

@@ -12,7 +12,9 @@ from tests.kit.payloads import DUMPS, NUMBERS, TEXTS, recorded
 from fastpaxos_live.codec.chunks import entry_encode, piece_encode
 from fastpaxos_live.codec.glob import Glob
 from fastpaxos_live.codec.rdb import packed_string
+from fastpaxos_live.codec.rdb_items import Message, Run, id_text
 from fastpaxos_live.codec.rdb_packed import listpack, of_listpack
+from fastpaxos_live.codec.rdb_write import elements
 from fastpaxos_live.codec.reply import bulk
 from fastpaxos_live.codec.slots import key_slot
 from fastpaxos_live.disk.snapshots import living
@@ -20,8 +22,9 @@ from fastpaxos_live.disk.tools.dumps import _dumps
 from fastpaxos_live.disk.tools.dumps.snapshot import SHORT_BYTES, Scope
 from fastpaxos_live.ops.migrate.batch import Batch, keys_of, singly
 from fastpaxos_live.ops.migrate.compare.comparison import Comparison
-from fastpaxos_live.ops.migrate.compound import Compound
-from fastpaxos_live.ops.migrate.entries import Format, found_of, lines_of
+from fastpaxos_live.ops.migrate.compound import Compound, Items, unpacked
+from fastpaxos_live.ops.migrate.compound_requests import Adds
+from fastpaxos_live.ops.migrate.entries import Format, encoded, found_of, lines_of
 from fastpaxos_live.ops.migrate.read import dump
 from fastpaxos_live.ops.migrate.read.rdb import Rdb
 from fastpaxos_live.ops.migrate.write.keys import writes_of
@@ -69,6 +72,18 @@ def check_batch(batch: Batch) -> None:
         comparison.add("a", [batch])
         comparison.add("b", keys)
         assert not [*comparison.differences(0, 0)] and comparison.count("a", 0) == len({key.key for key in keys})
+
+
+def check_run(run: Run) -> None:
+    """Each form of a run has the same messages."""
+    messages = [*unpacked([run])]
+    packed, plain = Items([run]), Items(messages)
+    assert (run.id, run.last_id) == (messages[0].id, messages[-1].id)
+    assert (packed.count, packed.longest, packed.is_short) == (plain.count, plain.longest, plain.is_short)
+    assert _dumps.to_node(run.data, run.length, False) == listpack(elements(messages))
+    assert [*of_listpack(_dumps.to_node(run.data, run.length, True))] == [*elements(messages)]
+    adds = [[b"XADD", b"k", id_text(id).encode(), *fields] for id, fields in messages]
+    assert encoded(Adds(_dumps.to_adds(run.data, b"k"), 0)) == b"".join(map(encoded, adds))
 
 
 class Dumps(Target):
@@ -128,9 +143,14 @@ class Chunks(Target):
         for type in KINDS.values():
             with suppress(ValueError):
                 _dumps.members_to_dump(_dumps.records_in(data[24:], 0), type)
-        elements = [data, int.from_bytes(data[:8], signed=True)]
-        assert _dumps.to_listpack(elements, False) == listpack(elements)
-        assert [*of_listpack(_dumps.to_listpack(elements, True))] == elements
+        with suppress(ValueError):
+            for run in _dumps.runs_in(data[24:], {0: data[-30:]}, Run, SHORT_BYTES):
+                check_run(run)
+        array = encoded([data, b""])
+        record = bytes([16, 0, 0, 0]) + len(array).to_bytes(4, "little") + data[:15].ljust(16) + array
+        [run] = _dumps.runs_in(bytes(2) + record, {}, Run, SHORT_BYTES)
+        assert [*unpacked([run])] == [Message(int.from_bytes(data[:15].ljust(16)), [data, b""])]
+        check_run(run)
 
 
 class Replies(Target):

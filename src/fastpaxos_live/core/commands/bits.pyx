@@ -230,6 +230,10 @@ cdef void bits_store(DbCall *call, const Item *to, const char *sources, size_t s
 
 
 cdef void db_run_bitop(DbCall *call) noexcept nogil:
+    bits_operate(call, BITOP_BYTES_MAX)
+
+
+cdef void bits_operate(DbCall *call, uint64_t total_max) noexcept nogil:
     cdef Item to, item
     cdef Entry *entry
     cdef Entry *other = NULL   # a source of another type
@@ -252,7 +256,7 @@ cdef void db_run_bitop(DbCall *call) noexcept nogil:
     db_count_some(call, call.count - 1, present)
     if db_is_wrong(call, other):
         return
-    if total > BITOP_BYTES_MAX:
+    if total > total_max:
         db_advise(call, REPLY_ERR_BITOP, REPLY_ADVICE_STEPS)
         return
     if size:

@@ -1,5 +1,6 @@
 # The entries of streams: adding, trimming, deleting, and ranges. The files streams_* have the rest.
 include "streams_records.pyx"
+include "streams_arrays.pyx"
 include "streams_fields.pyx"
 include "streams_args.pyx"
 include "streams_lag.pyx"

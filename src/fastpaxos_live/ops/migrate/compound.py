@@ -7,7 +7,8 @@ from collections.abc import Iterable, Iterator
 from itertools import islice
 from typing import IO, NamedTuple
 
-from ...codec.rdb_items import LIST, STREAM, Item, Message
+from ...codec.rdb_items import LIST, STREAM, Item, Message, Run
+from ...disk.tools.dumps._dumps import messages_in
 from ...spec.limits import REQUEST_SLACK
 from ..files import lack_of_room
 
@@ -21,10 +22,20 @@ def texts_of(item: Item) -> list[bytes]:
     return item.fields if isinstance(item, Message) else [part for part in item if isinstance(part, bytes)]
 
 
+def unpacked(items: Iterable[Item]) -> Iterator[Item]:
+    """Yield the items, with the messages of each run in its place."""
+    for item in items:
+        if isinstance(item, Run):
+            yield from messages_in(item.data, Message)
+        else:
+            yield item
+
+
 class Items:
     """The items of a collection (`codec.rdb_items`), in pieces. All pieces but the last are in a temporary file.
 
     They can be read again and again, by one reader at a time. Each method raises CommandFailed if the file fails.
+    A run of messages stays packed, but only `packed_pieces` shows it.
     """
 
     def __init__(self, items: Iterable[Item] = ()) -> None:
@@ -32,6 +43,7 @@ class Items:
         self.longest = 0  # the least `value_bytes_max` with which a cell takes each of them
         self.timed = 0  # fields with a deadline
         self._latest = 0  # of those deadlines
+        self._has_runs = False
         self._last: list[Item] = []
         self._last_bytes = 0
         self._file: IO[bytes] | None = None
@@ -70,11 +82,15 @@ class Items:
         for item in items:
             if self._last_bytes > PIECE_BYTES:
                 self._spill()
+            self._last.append(item)
+            if isinstance(item, Run):
+                self._last_bytes, self.count = self._last_bytes + item.size, self.count + item.length
+                self.longest, self._has_runs = max(self.longest, item.longest), True
+                continue
             sizes = [*map(len, texts_of(item))]
             size = sum(sizes) + TEXT_BYTES * (len(sizes) + 1)
             if size > self.longest:
                 self.longest = max(self.longest, size - PIECE_BYTES, *sizes)
-            self._last.append(item)
             self._last_bytes += size
             self.count += 1
             if len(item) == 3 and type(item) is tuple:  # the items of a stream have classes
@@ -95,6 +111,10 @@ class Items:
 
     def pieces(self) -> Iterator[list[Item]]:
         """Yield the items in lists of about PIECE_BYTES. Only the sole list may be empty."""
+        return ([*unpacked(piece)] if self._has_runs else piece for piece in self.packed_pieces())
+
+    def packed_pieces(self) -> Iterator[list[Item]]:
+        """Do the same, but leave runs as they are."""
         if self._file is not None:
             try:
                 with open(self._file.fileno(), "rb", closefd=False) as file:

@@ -2,17 +2,47 @@
 
 from collections.abc import Iterator
 from itertools import chain
+from typing import NamedTuple
 
-from ...codec.rdb_items import HASH, LIST, SET, STREAM, ZSET, Consumer, Group, Item, Message, Pending, State, id_text
+from ...codec.rdb_items import (
+    HASH,
+    LIST,
+    SET,
+    STREAM,
+    ZSET,
+    Consumer,
+    Group,
+    Item,
+    Message,
+    Pending,
+    Run,
+    State,
+    id_text,
+)
+from ...codec.rdb_write import pack_collection
+from ...disk.tools.dumps._dumps import to_adds
 from ...spec.limits import USUAL_VALUE_BYTES_MAX
-from .compound import Items, distinct
+from .compound import Compound, Items, distinct, unpacked
 
 ADDS = {HASH: b"HSET", LIST: b"RPUSH", SET: b"SADD", ZSET: b"ZADD"}
+ADDS_BYTES = 48 << 10  # as `Items` counts, so a script can execute each of these requests
 
 Request = list[bytes]
 
 
-def requests_of(key: bytes, type: str, items: Items) -> Iterator[Request]:
+class Adds(NamedTuple):
+    """The XADDs for a run of messages."""
+
+    commands: list[tuple[int, bytes]]  # the number of words of each, and these as bulk strings
+    size: int  # as `Items` counts
+
+
+def payload_of(found: Compound) -> bytes:
+    """Return the value for a RESTORE. Only short collections should take this way, since it has limits."""
+    return pack_collection(found.type, distinct(found.type, found.items), for_7_2=True)
+
+
+def requests_of(key: bytes, type: str, items: Items) -> Iterator[Request | Adds]:
     """Yield the requests that give a missing key this value. The consumers of a stream count as seen just now."""
     if type == STREAM:
         yield from _of_stream(key, items)
@@ -47,21 +77,27 @@ def _id(id: int) -> bytes:
     return id_text(id).encode()
 
 
-def _of_stream(key: bytes, items: Items) -> Iterator[Request]:
-    state, *rest = (item for item in items if not isinstance(item, Message))
+def _of_stream(key: bytes, items: Items) -> Iterator[Request | Adds]:
+    state, *rest = (item for piece in items.packed_pieces() for item in piece if not isinstance(item, Message | Run))
     assert isinstance(state, State)
     # XCLAIM takes only messages that the stream has, and an empty stream must have had one. So stand-ins come and go.
     wanted = sorted({item.id for item in rest if isinstance(item, Pending)} - {0}, reverse=True)
     first, among = 0, []  # the first real message, and the stand-ins after it
-    for item in items:
-        if not isinstance(item, Message):
+    for part in chain.from_iterable(items.packed_pieces()):
+        if not isinstance(part, Message | Run):
             break
-        while wanted and wanted[-1] <= item.id:
-            if (id := wanted.pop()) != item.id:
-                among += [id] * bool(first)
-                yield [b"XADD", key, _id(id), b"", b""]
-        first = first or item.id
-        yield [b"XADD", key, _id(item.id), *item.fields]
+        if isinstance(part, Run) and not (wanted and wanted[-1] <= part.last_id):
+            if (size := part.size + len(key) * part.length) <= ADDS_BYTES:
+                first = first or part.id
+                yield Adds(to_adds(part.data, key), size)
+                continue
+        for message_id, fields in unpacked([part]):
+            while wanted and wanted[-1] <= message_id:
+                if (id := wanted.pop()) != message_id:
+                    among += [id] * bool(first)
+                    yield [b"XADD", key, _id(id), b"", b""]
+            first = first or message_id
+            yield [b"XADD", key, _id(message_id), *fields]
     for id in reversed(wanted) if wanted or first else [1]:
         among += [id] * bool(first)
         yield [b"XADD", key, _id(id), b"", b""]

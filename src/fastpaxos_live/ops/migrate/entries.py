@@ -19,7 +19,7 @@ from ...spec.limits import DATABASES_MAX
 from ...text import did_you_mean, quoted
 from .compound import Compound, Items
 from .compound_json import Bytes, described, items_of, value_of
-from .compound_requests import requests_of
+from .compound_requests import Adds, requests_of
 from .read.tally import check_deadline, shown
 
 _OF_FIELDS = "field_expires_ms"
@@ -245,6 +245,13 @@ def _records(entry: Entry | Compound) -> Iterator[dict[str, Any]]:
         yield _fields(entry, piece) | ({"more": True} if left else {})
 
 
-def encoded(parts: list[bytes]) -> bytes:
-    """Return a request."""
-    return b"*%d\r\n" % len(parts) + requests_for(repeat(b""), map(bytes, parts))
+def encoded(parts: list[bytes] | Adds) -> bytes:
+    """Return a request, or several."""
+    if isinstance(parts, Adds):
+        return b"".join([b"*%d\r\n%b" % command for command in parts.commands])
+    return b"*%d\r\n" % len(parts) + bulks_of(map(bytes, parts))
+
+
+def bulks_of(words: Iterable[bytes]) -> bytes:
+    """Return words as bulk strings."""
+    return requests_for(repeat(b""), words)

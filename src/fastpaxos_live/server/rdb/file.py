@@ -7,27 +7,17 @@ own.
 from collections.abc import Callable, Iterator, Sequence
 
 from ...codec.rdb import RDB_STRING, RDB_VALKEY, RDB_VERSION, packed_length, packed_string
-from ...codec.rdb_items import ID_HALF, Group, Item, Message, State
+from ...codec.rdb_items import ID_HALF, Group, Item, Run, State
 from ...codec.rdb_read import ID_BYTES, RDB_STREAM_2, RDB_TIMED_HASH
-from ...codec.rdb_write import (
-    KINDS,
-    RDB_NODE_BYTES,
-    RDB_NODE_MESSAGES,
-    RDB_VERSION_TIMED,
-    elements,
-    packed_group,
-    packed_id,
-    time,
-)
+from ...codec.rdb_write import KINDS, RDB_VERSION_TIMED, packed_group, packed_id, time
 from ...disk.files import Readable
 from ...disk.snapshots import BadSnapshot
 from ...disk.tools.crc64 import extend
-from ...disk.tools.dumps._dumps import Batch, members_to_dump, records_in, to_dump, to_listpack
-from ...disk.tools.dumps.snapshot import Pieces, Single, batches_in
+from ...disk.tools.dumps._dumps import Batch, members_to_dump, records_in, to_dump, to_node
+from ...disk.tools.dumps.snapshot import Pieces, Single, StoredStream, batches_in
 from ...disk.tools.walk import time_of
-from ...reference.commands.dump_items import NAMES, items_in
-from ...reference.commands.streams_fields import expanded, templates_in, texts_of
-from ...reference.commands.streams_records import id_of
+from ...reference.commands.dump_items import NAMES
+from ...reference.commands.streams_fields import texts_of
 from ...reference.store.fields import deadlines_in
 from ...scripts.catalog import holds_libraries, unpack
 from ...spec.collections import TREE_EXTRA, TREE_MAIN, TYPE_HASH, TYPE_STREAM
@@ -174,34 +164,19 @@ def _timed_hash(key: bytes, pieces: Pieces, time_ms: int, for_valkey: bool) -> I
         yield packed_string(field) + packed_string(value) + time(deadline or -1) * (kind == _VALKEY_TIMED_HASH)
 
 
-def _nodes(pieces: Pieces) -> Iterator[list[Pair]]:
-    node, size = [], 0
-    templates = templates_in(pieces.records(TREE_EXTRA))
-    for id, entry in pieces.records(TREE_MAIN):
-        node.append((id, expanded(entry, templates)))
-        size += len(node[-1][1])
-        if len(node) == RDB_NODE_MESSAGES or size >= RDB_NODE_BYTES:
-            yield node
-            node, size = [], 0
-    if node:
-        yield node
-
-
 def _stream(key: bytes, pieces: Pieces, for_older: bool) -> Iterator[bytes]:
-    yield bytes([RDB_STREAM_2]) + packed_string(key) + packed_length(sum(1 for _ in _nodes(pieces)))
+    stream = StoredStream(pieces)
+    yield bytes([RDB_STREAM_2]) + packed_string(key) + packed_length(sum(1 for _ in stream.runs()))
     length = first = 0
-    last: list[Pair] = []
-    for node in _nodes(pieces):
-        messages = [Message(id_of(id), texts_of(fields)) for id, fields in node]
-        data = to_listpack(elements(messages), not for_older)
-        yield packed_string(messages[0].id.to_bytes(ID_BYTES, "big")) + packed_length(len(data)) + data
-        length, first, last = length + len(node), first or messages[0].id, node[-1:]
-    # The stored state is relative to the last entry, and to the number of entries.
-    state, *rest = [*items_in(TYPE_STREAM, last, [*pieces.records(TREE_EXTRA)])][len(last) :]
-    assert isinstance(state, State)
-    yield packed_length(length) + packed_id(state.last_id) + packed_id(first) + packed_id(state.max_deleted_id)
-    yield packed_length(min(state.entries_added - len(last) + length, ID_HALF >> 1))
-    yield from _groups(rest)
+    items = stream.items()
+    while isinstance(item := next(items), Run):
+        data = to_node(item.data, item.length, not for_older)
+        yield packed_string(item.id.to_bytes(ID_BYTES, "big")) + packed_length(len(data)) + data
+        length, first = length + item.length, first or item.id
+    assert isinstance(item, State)
+    yield packed_length(length) + packed_id(item.last_id) + packed_id(first) + packed_id(item.max_deleted_id)
+    yield packed_length(item.entries_added)
+    yield from _groups([*items])
 
 
 def _groups(items: list[Item]) -> Iterator[bytes]:

@@ -3,7 +3,7 @@
 from collections.abc import Callable, Iterable, Sequence
 from typing import Any, TypeVar
 
-from ....codec.rdb_items import Item, Message
+from ....codec.rdb_items import Item, Message, Run
 from .snapshot import Scope
 
 _Label = TypeVar("_Label")
@@ -44,11 +44,22 @@ def memory_for(type: int, name: int, members: int, size: int, expires: bool) -> 
 def from_dump(data: bytes, at: int, database: int, room: int) -> tuple[Batch, int]:
     """Return some of the keys at a place of a dump.rdb, or none, and the place after them."""
 
-def items_from_dump(data: bytes, at: int, kind: int, parts: int, message: type[Message]) -> tuple[list[Item], int, int]:
+def items_from_dump(
+    data: bytes, at: int, kind: int, parts: int, run: type[Run], room: int
+) -> tuple[list[Item], int, int]:
     """Read some of a collection's members or nodes; return their items, the next place, and how many parts are left."""
 
 def from_chunk(data: bytes, at: int, version: int, database: int, scope: Scope) -> tuple[Batch, int, int]:
     """Return keys at a place of a snapshot's chunk, the place after them, and their number with the skipped ones."""
+
+def from_lines(text: str, at: int, decode: Callable[[str], Any], deadlines: range, room: int) -> tuple[Batch, int]:
+    """Return the keys in some lines at a place of a text in JSON, or none, and the place after them."""
+
+def runs_in(piece: bytes, templates: dict[int, bytes], run: type[Run], room: int) -> list[Run]:
+    """Return the messages in the value of a stream's piece. Raises ValueError."""
+
+def messages_in(run: bytes, message: type[Message]) -> list[Message]:
+    """Return the messages in the data of a run."""
 
 def records_in(piece: bytes, tree: int) -> list[tuple[bytes, bytes]]:
     """Return the records of one tree in the value of a piece. Raises ValueError."""
@@ -73,8 +84,11 @@ def to_dump(batch: Batch) -> bytes: ...
 def members_to_dump(records: Iterable[tuple[bytes, bytes]], type: int) -> bytes:
     """Return records of a collection's main tree as a dump has them. Raises ValueError."""
 
-def to_listpack(elements: Iterable[bytes | int], is_tight: bool) -> bytes:
-    """Return a listpack. `is_tight`: as Redis 8.8 writes it, where no size begins with a group of zeros."""
+def to_node(run: bytes, length: int, is_tight: bool) -> bytes:
+    """Return the listpack for a run. `is_tight`: as Redis 8.8 writes it, where no size begins with a group of zeros."""
+
+def to_adds(run: bytes, key: bytes) -> list[tuple[int, bytes]]:
+    """Return an XADD for each message of a run, in the form of `to_commands`."""
 
 def to_writes(batch: Batch, replaces: bool = True) -> bytes:
     """Return a SET or a RESTORE for each key. Without `replaces`, these leave a key alone that exists."""

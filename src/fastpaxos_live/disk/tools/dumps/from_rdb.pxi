@@ -59,21 +59,7 @@ cdef void read_part(RdbReader *r, uint8_t kind) noexcept nogil:
         rdb_read_member(r, kind)
 
 
-cdef list key_messages(const Key *key, message):
-    # Each begins with a word that has a tag, both halves of its id, and the number of its texts.
-    cdef list messages = []
-    cdef size_t at = 1, end, _
-    cdef const char *head
-    while at < key.head.words:
-        head = key_word(key, at).at + 1
-        end = at + 1 + xx_u64(head + 16)
-        fields = [bytes_of(key_word(key, _)) for _ in range(at + 1, end)]
-        messages.append(tuple.__new__(message, (<object>xx_u64(head) << 64 | <object>xx_u64(head + 8), fields)))
-        at = end
-    return messages
-
-
-def items_from_dump(bytes data not None, size_t at, uint8_t kind, uint64_t parts, message):
+def items_from_dump(bytes data not None, size_t at, uint8_t kind, uint64_t parts, run, uint32_t room):
     cdef Builder builder = Builder(MEMBERS_ROOM)
     cdef Text rest = view_from(data, at)
     cdef size_t size = 0
@@ -87,7 +73,10 @@ def items_from_dump(bytes data not None, size_t at, uint8_t kind, uint64_t parts
         if r.error:
             break
         builder.view(&key, rdb_type(kind, False), 0)
-        items += key_messages(&key, message) if key.head.type == TYPE_STREAM else key_items(&key)
+        found = runs_of_node(&key, run, room) if key.head.type == TYPE_STREAM else key_items(&key)
+        if found is None:
+            break
+        items += found
         rest, parts, size = rest_of(r), parts - 1, size + r.ends.end + r.texts.end
     return items, len(data) - rest.size, parts
 

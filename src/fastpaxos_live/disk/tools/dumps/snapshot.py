@@ -1,19 +1,20 @@
 """Reads a cell's own keys from a snapshot: short ones in batches, and no large collection into memory."""
 
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from struct import Struct
 from typing import NamedTuple
 
 from ....codec.chunks import StoredEntry, entries_of, piece_encode
+from ....codec.rdb_items import ID_HALF, Item, Run, State
 from ....codec.times import shifted_chunk
-from ....spec.collections import TREE_MAIN
+from ....spec.collections import TREE_EXTRA, TREE_MAIN, TYPE_STREAM
 from ....spec.formats import CHUNK_BYTES, ENTRY_BYTES, ENTRY_BYTES_1, ENTRY_FORM_AT, FORM_COLLECTION, SECTION_ENTRIES
 from ....spec.limits import DATABASES_MAX, REQUEST_SLACK
 from ...files import Readable
 from ...snapshots import OF_DATABASES, Chunk, cell_of, handle_in, offset_in, read_chunk, read_chunks
-from ..slots import share_of
+from ..slots import Share, share_of
 from ..walk import time_of
-from ._dumps import Batch, from_chunk, records_in
+from ._dumps import Batch, from_chunk, records_in, runs_in
 
 SHORT_BYTES = REQUEST_SLACK // 4  # of a collection that goes into a batch
 SIZES = Struct("<II")  # of its key and its value: how an entry begins
@@ -32,9 +33,9 @@ class Scope(NamedTuple):
 
 
 class Pieces:
-    """The records of a collection, which can be read again and again. Most of a large one stay in the file."""
+    """The records of a collection, which can be read again and again. Most of a large one stay in the file, if any."""
 
-    def __init__(self, file: Readable, cell_id: int, offset_ms: int) -> None:
+    def __init__(self, file: Readable | None, cell_id: int, offset_ms: int) -> None:
         self._file, self._cell_id, self._offset_ms = file, cell_id, offset_ms
         self.size = 0
         self.held: list[bytes] = []  # the entries of the first pieces
@@ -43,7 +44,7 @@ class Pieces:
     def add(self, chunk: Chunk, number: int, part: slice) -> None:
         """Add the piece in that part of a chunk."""
         self.size += part.stop - part.start
-        if self.size <= SHORT_BYTES:
+        if self.size <= SHORT_BYTES or self._file is None:
             self.held.append(chunk.payload[part])
         else:
             self._places.append((chunk.end - len(chunk.payload) - CHUNK_BYTES, number, part))
@@ -55,7 +56,10 @@ class Pieces:
     def lists(self, tree: int) -> Iterator[list[Pair]]:
         """Yield the records of a tree in each piece, with wall times. Raises BadSnapshot, ValueError, OSError."""
         for entry in self._entries():
-            yield records_in(shifted_chunk(entry, 0, 0 if tree == TREE_MAIN else self._offset_ms)[ENTRY_BYTES:], tree)
+            records = records_in(entry[ENTRY_BYTES:], tree)
+            if records and tree != TREE_MAIN and self._offset_ms:
+                records = records_in(shifted_chunk(entry, 0, self._offset_ms)[ENTRY_BYTES:], tree)
+            yield records
 
     def records(self, tree: int) -> Iterator[Pair]:
         """Yield the records of `lists` one by one."""
@@ -65,7 +69,38 @@ class Pieces:
     def _entries(self) -> Iterator[bytes]:
         yield from self.held
         for offset, number, part in self._places:
+            assert self._file is not None
             yield read_chunk(self._file, offset, number, self._cell_id).payload[part]
+
+
+class StoredStream:
+    """The items of a stream, with wall times. Its messages can be read again and again. Raises as `Pieces.lists`."""
+
+    def __init__(self, pieces: Pieces, room: int = SHORT_BYTES) -> None:
+        from ....reference.commands.streams_fields import templates_in  # late: most snapshots don't need it
+
+        self._pieces, self._room, self._extra = pieces, room, [*pieces.records(TREE_EXTRA)]
+        self._templates = templates_in(self._extra)
+
+    def runs(self) -> Iterator[Run]:
+        """Yield its messages."""
+        for piece in self._pieces.values():
+            yield from runs_in(piece, self._templates, Run, self._room)
+
+    def items(self) -> Iterator[Item]:
+        """Yield its runs, and then the other items."""
+        from ....reference.commands.dump_items import items_in
+
+        length = last_id = 0
+        for run in self.runs():
+            length, last_id = length + run.length, run.last_id
+            yield run
+        # The stored state is relative to the last entry, and to the number of entries.
+        last = [(last_id.to_bytes(16), b"*0\r\n")] * bool(length)
+        state, *rest = [*items_in(TYPE_STREAM, last, self._extra)][len(last) :]
+        assert isinstance(state, State)
+        yield state._replace(entries_added=min(state.entries_added - len(last) + length, ID_HALF >> 1))
+        yield from rest
 
 
 class Single(NamedTuple):
@@ -81,10 +116,17 @@ def batches_in(file: Readable, *, room: int = SHORT_BYTES, only_large: bool = Fa
 
     With `only_large` it may skip strings and packed collections.
     """
-    cell_id, share = cell_of(file), share_of(file)
-    scope = Scope(share.map, time_of(file), offset_in(file), room, only_large)
-    pieces = Pieces(file, cell_id, scope.offset_ms)
-    for number, chunk in enumerate(read_chunks(file, cell_id, handle_in(file, cell_id), OF_DATABASES), 1):
+    cell_id = cell_of(file)
+    scope = Scope(share_of(file).map, time_of(file), offset_in(file), room, only_large)
+    yield from batches_of(read_chunks(file, cell_id, handle_in(file, cell_id), OF_DATABASES), scope, file, cell_id)
+
+
+def batches_of(
+    chunks: Iterable[Chunk], scope: Scope, file: Readable | None = None, cell_id: int = 0
+) -> Iterator[Batch | Single]:
+    """Do the same for chunks. Without their file, the present collection is in memory."""
+    share, pieces = Share(scope.map), Pieces(file, cell_id, scope.offset_ms)
+    for number, chunk in enumerate(chunks, 1):
         if chunk.section != SECTION_ENTRIES:
             continue
         at, left, has_keys = 0, chunk.records, chunk.database < DATABASES_MAX

@@ -49,23 +49,3 @@ def members_to_dump(records, uint32_t type):
         else:
             buf_add(&out.buf, raw.value.at, raw.value.size)
     return out.taken()
-
-
-def to_listpack(elements, bint is_tight):
-    cdef Output out = Output()
-    cdef Buf *to = &out.buf
-    cdef size_t end
-    cdef Text text
-    rdb_listpack_begin(to)
-    for element in elements:
-        if type(element) is not bytes:
-            rdb_listpack_number(to, element)
-            continue
-        text = view_of(element)
-        end = to.end + 5 + text.size   # of a long text; its size follows in groups of 7 bits
-        rdb_listpack_text(to, text.at, text.size)
-        if is_tight and text.size >= 1 << 12 and not to.data[end]:   # all groups but the first are full then
-            to.data[end] = 0x7F
-            to.end -= 1
-    rdb_listpack_end(to)
-    return out.taken()

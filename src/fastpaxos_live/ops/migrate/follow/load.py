@@ -8,13 +8,13 @@ from ....disk.snapshots import Entry
 from ....disk.tools.dumps._dumps import to_commands
 from ..batch import Batch
 from ..compound import Compound
-from ..compound_requests import ADDS, requests_of
+from ..compound_requests import ADDS, Adds, requests_of
 from ..entries import request_of
 from ..read.dump import Dump
 from ..read.tally import Tally
 from ..write.target import Packed, packed
 from .link import PART_BYTES, Spool
-from .steps import SCRIPT_WORDS_MAX, Step, Words
+from .steps import SCRIPT_WORDS_MAX, Step, Words, as_bulks
 
 STEP_COMMANDS = 1000
 STEP_BYTES = 256 << 10
@@ -46,31 +46,28 @@ def steps_of(keys: Iterable[Batch | Entry | Compound], longest: int) -> Iterator
     """Yield the steps that write keys to a cell that lacks them."""
     step = Step()
     for found in keys:
-        if isinstance(found, Batch):  # it is no larger than about a step
-            is_full = len(step.commands) + found.count > STEP_COMMANDS or step.size + found.size > STEP_BYTES
-            if is_full or step.database != found.database or step.is_wide:
+        for part in [found] if isinstance(found, Batch) else _commands(packed(found, longest)):
+            if isinstance(part, list):
+                commands, size = [(len(part), bulks := as_bulks(part))], len(bulks)
+            else:  # it is no larger than about a step
+                commands, size = to_commands(part) if isinstance(part, Batch) else part.commands, part.size
+            is_full = len(step.commands) + len(commands) > STEP_COMMANDS or step.size + size > STEP_BYTES
+            if is_full or step.database != found.database or step.is_wide or commands[0][0] > SCRIPT_WORDS_MAX:
                 yield step
                 step = Step(found.database)
-            step.commands += to_commands(found)
-            step.size += found.size
-            continue
-        for words in _commands(packed(found, longest)):
-            is_full = len(step.commands) >= STEP_COMMANDS or step.size + sum(map(len, words)) > STEP_BYTES
-            if is_full or step.database != found.database or step.is_wide or len(words) > SCRIPT_WORDS_MAX:
-                yield step
-                step = Step(found.database)
-            step.add(words)
+            step.commands += commands
+            step.size += size
     yield step
 
 
-def _commands(found: Entry | Packed | Compound) -> Iterator[Words]:
+def _commands(found: Entry | Packed | Compound) -> Iterator[Words | Adds]:
     if isinstance(found, Entry):
         yield request_of(found)
     elif isinstance(found, Packed):
         yield [b"RESTORE", found.key, b"%d" % found.deadline, found.value, b"REPLACE", b"ABSTTL"]
     else:
         for words in requests_of(found.key, found.type, found.items):
-            if words[0] in ADDS.values():
+            if isinstance(words, list) and words[0] in ADDS.values():
                 yield from ([*words[:2], *words[at : at + MEMBER_WORDS]] for at in range(2, len(words), MEMBER_WORDS))
             else:
                 yield words

@@ -3,7 +3,7 @@
 from collections.abc import Iterator
 from io import BufferedIOBase
 
-from ....codec.rdb_items import Item, Message
+from ....codec.rdb_items import Item, Run
 from ....disk.tools.dumps._dumps import expand_lzf, from_dump, items_from_dump
 from .. import compound
 from ..batch import Batch
@@ -33,6 +33,8 @@ class Dump(Rdb):
         self._at += len(data)
         return data if len(data) == size else data + self._file.read(size - len(data))
 
+    read1 = read  # for a `Stream` of what follows
+
     def _look_ahead(self) -> None:
         if len(self._window) - self._at < AHEAD_BYTES // 4 and not self._has_all:
             more = self._file.read(AHEAD_BYTES)
@@ -50,7 +52,7 @@ class Dump(Rdb):
     def _parts(self, kind: int, count: int) -> Iterator[Item]:
         while count:
             self._look_ahead()
-            items, end, left = items_from_dump(self._window, self._at, kind, count, Message)
+            items, end, left = items_from_dump(self._window, self._at, kind, count, Run, compound.PIECE_BYTES)
             self.take(end - self._at)
             yield from items if left < count else super()._parts(kind, 1)
             count = min(left, count - 1)

@@ -6,7 +6,7 @@ import sys
 import tempfile
 from collections.abc import Iterable, Iterator
 from contextlib import closing
-from io import BytesIO
+from io import BufferedReader, BytesIO
 from itertools import chain, islice
 from pathlib import Path
 from typing import IO, Any
@@ -25,8 +25,8 @@ from . import records
 from .dump import Dump
 from .extras import LIBRARY
 from .keyspace import Keyspace, is_command
-from .rdb import MAGIC, Rdb
-from .requests import of_lines, of_resp, parts_of
+from .rdb import MAGIC
+from .requests import of_lines, parts_of
 from .snapshot import own_keys
 from .tally import Found, Tally
 
@@ -78,7 +78,7 @@ def _counted(keys: Iterable[Batch | Found], tally: Tally) -> Iterator[Batch | Fo
 def _save(found: Batch | Found, spool: IO[bytes]) -> None:
     parts: Iterable[object] = [found if isinstance(found, Batch) else tuple(found)]
     if isinstance(found, Compound):
-        parts = chain([(*found[:2], *found[3:])], found.items.pieces(), [[]])
+        parts = chain([(*found[:2], *found[3:])], found.items.packed_pieces(), [[]])
     for data in map(pickle.dumps, parts):
         spool.write(len(data).to_bytes(4, "little") + data)
 
@@ -109,9 +109,7 @@ def all_keys(name: str, tally: Tally) -> Iterator[Batch | Found]:
     keyspace = Keyspace(is_logged=True)
     for part in parts_of(manifest):
         with open_bytes(part) as stream:
-            if MAGIC.match(stream.head):
-                keyspace.load(Rdb(stream, stream.label))
-            keyspace.replay(of_resp(stream), stream.label)
+            _read_log(stream, keyspace)
     yield from _drained(keyspace, tally)
 
 
@@ -144,7 +142,7 @@ def _of_stream(stream: Stream, tally: Tally) -> Iterator[Batch | Found]:
         return _of_dump(stream, tally)
     if resp := _RESP.match(stream.head):
         stream.read(len(resp[1] or b""))
-        return _replayed(of_resp(stream), stream.label, tally, may_be_logged=bool(_LOG.match(stream.head)))
+        return _replayed(stream, stream.label, tally, may_be_logged=bool(_LOG.match(stream.head)))
     return _of_text(stream, tally)
 
 
@@ -179,12 +177,18 @@ def _of_dump(stream: Stream, tally: Tally) -> Iterator[Batch | Found]:
             raise InputError(f"{stream.label}: trailing data after the end of the dump")
         return
     keyspace = Keyspace(is_logged=True)
-    keyspace.load(Rdb(stream, stream.label))
-    keyspace.replay(of_resp(stream), stream.label)
+    _read_log(stream, keyspace)
     yield from _drained(keyspace, tally)
 
 
-def _of_text(stream: Stream, tally: Tally) -> Iterator[Found]:
+def _read_log(stream: Stream, keyspace: Keyspace) -> None:
+    if MAGIC.match(stream.head):
+        keyspace.load(dump := Dump(stream, stream.label))
+        stream = Stream(dump, stream.label)
+    keyspace.replay(stream, stream.label)
+
+
+def _of_text(stream: Stream, tally: Tally) -> Iterator[Batch | Found]:
     label, pieces = stream.label, stream.pieces()
     if b"\0\0\0\0" in stream.head:
         raise InputError(f"{label} is not text, an RDB file or a backup")
@@ -198,23 +202,24 @@ def _of_text(stream: Stream, tally: Tally) -> Iterator[Found]:
     if not top:
         tally.notes.append(f"{label} is empty")  # as the export of an empty cell is, and one that failed
     if not first or first[0] in "{[":
-        return records.entries(records.of_json(pieces, label), label, tally)
+        stream.in_blocks = True
+        return records.entries(records.of_json(pieces, label, tally.longest), label, tally)
     lines = records.lines(pieces, label)
     if re.fullmatch(r"\*[0-9]+\s*", first):  # in UTF-16, as PowerShell saves the output of a command
-        return _replayed(of_resp(BytesIO("".join(lines).encode())), label, tally)
+        return _replayed(BufferedReader(BytesIO("".join(lines).encode())), label, tally)
     if is_command(first.split(maxsplit=1)[0].encode()):
         return _replayed(of_lines(line.encode() for line in lines), label, tally)
     return records.entries(records.of_csv(lines, label), label, tally)
 
 
 def _replayed(
-    requests: Iterator[list[bytes]], label: str, tally: Tally, may_be_logged: bool = False
-) -> Iterator[Found]:
+    requests: BufferedReader | Iterator[list[bytes]], label: str, tally: Tally, may_be_logged: bool = False
+) -> Iterator[Batch | Found]:
     keyspace = Keyspace(is_logged=".aof" in Path(label).suffixes, may_be_logged=may_be_logged)
     keyspace.replay(requests, label)
     return _drained(keyspace, tally)
 
 
-def _drained(keyspace: Keyspace, tally: Tally) -> Iterator[Found]:
+def _drained(keyspace: Keyspace, tally: Tally) -> Iterator[Batch | Found]:
     tally.take_libraries(keyspace.libraries)
     return keyspace.drain()

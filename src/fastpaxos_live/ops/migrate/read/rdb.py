@@ -68,16 +68,11 @@ class Rdb(ValueReader):
     """A reader of a dump. It takes no byte after the end, where the requests of an append-only file may follow."""
 
     def __init__(self, file: BufferedIOBase, label: str) -> None:
-        self._file, self._label = file, label
+        self._file, self.label = file, label
         self._crc, self._summed = 0, 0  # the checksum of the first bytes, and their number
         self._unsummed = bytearray()
         self._templates: dict[int, int] = {}  # the number of fields, by id
         self.libraries: dict[bytes, bytes] = {}  # the code of each, by its name
-
-    @property
-    def has_libraries(self) -> bool:
-        """Whether there were function libraries in what `keys` has read."""
-        return bool(self.libraries)
 
     def keys(self) -> Iterator[Found]:
         """Yield all keys. Raises InputError, for a wrong checksum only after the last key; and CommandFailed."""
@@ -107,7 +102,7 @@ class Rdb(ValueReader):
                 deadline = 0
             elif kind not in types:
                 raise InputError(
-                    f"{self._label}, byte {self._place() - 1}: unknown type {kind} in a dump of version {version}; if "
+                    f"{self.label}, byte {self._place() - 1}: unknown type {kind} in a dump of version {version}; if "
                     "the file is intact, start its server on it, and import from redis://HOST:PORT")
             else:
                 if types[kind][0]:
@@ -118,7 +113,7 @@ class Rdb(ValueReader):
                 yield from self._short_keys(database)
         crc = extend(self._crc, self._unsummed)
         if version >= WITH_CHECKSUM and int.from_bytes(self.take(8), "little") not in (0, crc):  # 0: rdbchecksum no
-            raise InputError(f"{self._label}: its checksum is wrong: the file is damaged")
+            raise InputError(f"{self.label}: its checksum is wrong: the file is damaged")
 
     def payload(self, version: int, key: bytes, deadline: int, database: int) -> Found:
         """Return a key with the value in a payload of DUMP. Raises InputError, CommandFailed."""
@@ -159,7 +154,7 @@ class Rdb(ValueReader):
         try:
             yield
         except Malformed as error:
-            raise InputError(f"{self._label} is damaged before byte {self._place()}: {error}") from None
+            raise InputError(f"{self.label} is damaged before byte {self._place()}: {error}") from None
 
     def _skip(self, layout: Layout | list[Any]) -> None:
         for part in layout:
@@ -216,7 +211,7 @@ class Rdb(ValueReader):
         data = self.read(size)
         self._unsummed += data
         if len(data) < size:
-            raise InputError(f"{self._label} ends after {self._place()} bytes of a dump: it is cut short or damaged")
+            raise InputError(f"{self.label} ends after {self._place()} bytes of a dump: it is cut short or damaged")
         if len(self._unsummed) >= PART_BYTES:
             self._crc, self._summed = extend(self._crc, self._unsummed), self._place()
             self._unsummed = bytearray()

@@ -5,11 +5,17 @@ import json
 import re
 from collections.abc import Iterable, Iterator
 from itertools import chain, islice
-from typing import Any
+from typing import Annotated, Any
+
+import msgspec
 
 from ....codec.rdb_items import STREAM, sound_stream
 from ....disk.snapshots import Entry
+from ....disk.tools.dumps._dumps import from_lines
+from ....spec.limits import DATABASES_MAX
 from ....text import InputError, did_you_mean, quoted
+from .. import compound
+from ..batch import Batch
 from ..compound import Compound, Items
 from ..compound_json import with_state
 from ..entries import DECODER, FIELDS, entry_of, has_more
@@ -25,13 +31,32 @@ EXPECTED = 'expected JSON such as {"key": "a", "value": "1"}, or CSV whose first
 
 _BLANK = re.compile(r"[\s,\ufeff]*")  # files that were joined have several byte order marks
 
-Record = tuple[int, Any]  # the number of its first line, and its fields
+Record = tuple[int, Any]  # the number of its first line, and its fields; or a batch with the keys of several lines
 
 
-def entries(records: Iterable[Record], label: str, tally: Tally) -> Iterator[Entry | Compound]:
+class _Line(msgspec.Struct, forbid_unknown_fields=True, gc=False):
+    """A record as `export` writes it. `entry_of` reads all others, and names what is wrong with them."""
+
+    key: str | None = None
+    value: Any = None
+    key_base64: str | None = None
+    value_base64: Any = None
+    type: str = "string"
+    expires_ms: int | None = None
+    database: Annotated[int, msgspec.Meta(ge=0, lt=DATABASES_MAX)] = 0
+
+
+_DECODE_LINE = msgspec.json.Decoder(_Line, float_hook=str).decode
+_USUAL_DEADLINES = range(DEADLINE_MIN, DEADLINE_MIN * min(FINER_UNITS.values()))
+
+
+def entries(records: Iterable[Record], label: str, tally: Tally) -> Iterator[Batch | Entry | Compound]:
     """Yield the key of each record, or of several that `more` joins. Raises InputError, CommandFailed."""
     begun: Compound | None = None
     for number, fields in records:
+        if isinstance(fields, Batch):
+            yield fields
+            continue
         try:
             entry = _joined(begun, entry_of(fields))
             if (size := longest_of(entry)) > tally.longest and tally.selection.has(entry.database, entry.key):
@@ -79,21 +104,32 @@ def _completed(entry: Compound) -> Compound:
 class _Json:
     """The values of a JSON text one by one; an array at the top counts as its elements."""
 
-    def __init__(self, pieces: Iterator[str], label: str) -> None:
+    def __init__(self, pieces: Iterator[str], label: str, longest: int) -> None:
         self._pieces, self._label = pieces, label
+        self._room = min(longest, compound.PIECE_BYTES)  # so no key of a batch is too long
         self._text, self._at = "", 0  # a window on the text, and the place in it
         self._line = 1  # of that place
 
     def __iter__(self) -> Iterator[Record]:
-        in_array = False
+        in_array = is_continued = False
         while self._skip_blank():
             if self._text[self._at] == ("]" if in_array else "["):
                 in_array = not in_array
                 self._at += 1
+            elif not in_array and not is_continued and (record := self._batch()):
+                yield record
             else:
-                yield self._line, self._value()
+                line, fields = self._line, self._value()
+                is_continued = isinstance(fields, dict) and "more" in fields
+                yield line, fields
         if in_array:
             raise InputError(f"{self._label}: the array has no end: the file is cut short")
+
+    def _batch(self) -> Record | None:
+        line = self._line
+        batch, end = from_lines(self._text, self._at, _DECODE_LINE, _USUAL_DEADLINES, self._room)
+        self._advance(end)
+        return (line, batch) if batch.count else None
 
     def _skip_blank(self) -> bool:
         # Returns whether more follows.
@@ -139,9 +175,9 @@ class _Json:
         return size > 0
 
 
-def of_json(pieces: Iterator[str], label: str) -> Iterator[Record]:
-    """Yield the objects of a text in JSON. Raises InputError."""
-    return iter(_Json(pieces, label))
+def of_json(pieces: Iterator[str], label: str, longest: int) -> Iterator[Record]:
+    """Yield the objects of a text in JSON. No batch has a text above `longest`. Raises InputError."""
+    return iter(_Json(pieces, label, longest))
 
 
 def lines(pieces: Iterable[str], label: str) -> Iterator[str]:

@@ -17,15 +17,14 @@ _ESCAPE = re.compile(rb"\\(x[0-9A-Fa-f]{2}|.)", re.DOTALL)
 _ESCAPES = {b"n": b"\n", b"r": b"\r", b"t": b"\t", b"b": b"\b", b"a": b"\a"}
 
 
-def of_resp(file: BufferedIOBase) -> Iterator[list[bytes]]:
-    """Yield the requests of a file, as arrays or as lines. Raises ValueError, about the next one."""
-    while line := file.readline(LINE_BYTES_MAX):
-        if line.startswith(b"*"):
-            yield [_bulk(file) for _ in range(_count(line))]
-        elif len(line) == LINE_BYTES_MAX:
-            raise ValueError("its line is too long")
-        else:
-            yield from of_lines([line])
+def request_in(file: BufferedIOBase) -> list[bytes] | None:
+    """Read a request, as an array or as a line; None for a blank line or a comment. Raises ValueError."""
+    line = file.readline(LINE_BYTES_MAX)
+    if line.startswith(b"*"):
+        return [_bulk(file) for _ in range(_count(line))]
+    if len(line) == LINE_BYTES_MAX:
+        raise ValueError("its line is too long")
+    return next(of_lines([line]), None)
 
 
 def of_lines(lines: Iterable[bytes]) -> Iterator[list[bytes]]:

@@ -2,15 +2,16 @@
 
 from collections.abc import Callable, Iterator
 
+from ....codec.rdb_items import STREAM
 from ....disk.files import Readable
 from ....disk.snapshots import BadSnapshot, Entry, Members
-from ....disk.tools.dumps.snapshot import Single, batches_in
+from ....disk.tools.dumps.snapshot import Single, StoredStream, batches_in
 from ....scripts.catalog import holds_libraries, unpack
-from ....spec.collections import TREE_EXTRA, TREE_MAIN
+from ....spec.collections import TREE_EXTRA, TREE_MAIN, TYPE_STREAM
 from ....spec.limits import DATABASES_MAX
 from .. import compound
 from ..batch import Batch
-from ..compound import Compound
+from ..compound import Compound, Items
 from ..entries import found_of
 
 
@@ -23,19 +24,23 @@ def own_keys(
     """
     try:
         for found in batches_in(file, room=compound.PIECE_BYTES):
-            if isinstance(found, Batch):
-                yield found
-            elif found.database < DATABASES_MAX:
-                yield found_of(_entry_of(found), time_ms)
+            if found.database < DATABASES_MAX or isinstance(found, Batch):
+                yield key_of(found, time_ms)
             elif holds_libraries(found.database, found.entry.key):
                 on_libraries(unpack(found.entry.value))
     except ValueError as error:
         raise BadSnapshot(str(error)) from None
 
 
-def _entry_of(found: Single) -> Entry:
+def key_of(found: Batch | Single, time_ms: int = 0) -> Batch | Entry | Compound:
+    """Return a key without the fields that have expired at that time, or a batch. Raises ValueError, OSError."""
+    if isinstance(found, Batch):
+        return found
     database, entry, pieces = found
     if pieces is None:
         return Entry(entry.key, entry.value, entry.deadline, database)
+    if entry.value[0] == TYPE_STREAM:
+        items = Items(StoredStream(pieces, compound.PIECE_BYTES).items())
+        return Compound(entry.key, STREAM, items, entry.deadline, database)
     members = Members(entry.value[0], [*pieces.records(TREE_MAIN)], [*pieces.records(TREE_EXTRA)])
-    return Entry(entry.key, b"", entry.deadline, database, collection=members)
+    return found_of(Entry(entry.key, b"", entry.deadline, database, collection=members), time_ms)

@@ -12,6 +12,7 @@ import secrets
 from binascii import crc_hqx
 from collections.abc import Callable, Iterable, Iterator
 from contextlib import suppress
+from functools import lru_cache
 from itertools import chain, count
 from typing import Any
 
@@ -24,8 +25,10 @@ from ....spec.cluster import SLOTS_OF_CLUSTER
 from ....spec.limits import SESSION_MS
 from ...errors import CommandFailed
 from ..compound import PIECE_BYTES, TEXT_BYTES, Compound
-from ..compound_requests import Request, requests_of
+from ..compound_requests import Adds, Request, requests_of
+from ..entries import bulks_of
 from ..read.tally import shown
+from .target import Bulks
 
 PIECE_REQUESTS = 1000  # a session keeps their replies, up to 64 KiB
 SUFFIX = b".importing."
@@ -58,12 +61,12 @@ def write_in_pieces(
     session = ask("FPL.SESSION", "OPEN")
     number = size = 0
 
-    def send(multiop: MultiOp) -> Any:
+    def send(*request: Any) -> Any:
         nonlocal session, number
         while True:
             number += 1
             try:
-                return ask("FPL.SESSION", session, number, *multiop.request())
+                return ask("FPL.SESSION", session, number, *request)
             except redis.ResponseError as error:
                 if _follow_slot is None or code_of(error) != "GONE":  # that one was not executed, and never will be
                     raise
@@ -72,11 +75,9 @@ def write_in_pieces(
             _follow_slot()
             session, number = ask("FPL.SESSION", "OPEN"), 0
 
-    def execute(requests: list[Request], *tests: Any) -> bool:
+    def execute(requests: list[Request | Adds], *tests: Any) -> bool:
         multiop = MultiOp(present(draft) if size else absent(draft), *tests)
-        for request in requests:
-            multiop.then(*request)
-        [passed, *others], replies = send(multiop)
+        [passed, *others], replies = send(*multiop.request(), _as_parts(requests))
         if not passed:
             raise CommandFailed(f"key {shown(found.key)}: {PAUSED}")
         for reply in replies:
@@ -103,15 +104,31 @@ def write_in_pieces(
             once("FPL.SESSION", "CLOSE", session)
 
 
-def _groups(requests: Iterable[Request]) -> Iterator[tuple[list[Request], int]]:
-    # Yields lists of requests, each with about its bytes.
-    group: list[Request] = []
-    total = 0
+def _as_parts(requests: list[Request | Adds]) -> Bulks:
+    commands: list[tuple[int, bytes]] = []
     for request in requests:
-        size = sum(map(len, request)) + TEXT_BYTES * len(request)
-        if group and (total + size > PIECE_BYTES or len(group) == PIECE_REQUESTS):
+        commands += request.commands if isinstance(request, Adds) else [(len(request), bulks_of(request))]
+    words = sum([words for words, _ in commands]) + 2 * len(commands)
+    return Bulks(words, b"".join([_then(words) + bulks for words, bulks in commands]))
+
+
+@lru_cache
+def _then(words: int) -> bytes:
+    return bulks_of([b"THEN", b"%d" % words])
+
+
+def _groups(requests: Iterable[Request | Adds]) -> Iterator[tuple[list[Request | Adds], int]]:
+    # Yields lists of requests, each with about its bytes.
+    group: list[Request | Adds] = []
+    total = length = 0
+    for request in requests:
+        if isinstance(request, Adds):
+            size, more = request.size, len(request.commands)
+        else:
+            size, more = sum(map(len, request)) + TEXT_BYTES * len(request), 1
+        if group and (total + size > PIECE_BYTES or length + more > PIECE_REQUESTS):
             yield group, total
-            group, total = [], 0
+            group, total, length = [], 0, 0
         group.append(request)
-        total += size
+        total, length = total + size, length + more
     yield group, total

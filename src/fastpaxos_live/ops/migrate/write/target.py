@@ -8,7 +8,6 @@ from typing import Any, NamedTuple
 import redis
 
 from ....client import code_of
-from ....codec.rdb_write import pack_collection
 from ....disk.snapshots import Entry
 from ....spec.limits import VALUE_BYTES_MAX
 from ....text import Address
@@ -18,11 +17,11 @@ from ...remote.cell import RemoteCell
 from ...remote.identity import stranger
 from ...remote.query import Asker, Info, find_master, members_of
 from ...remote.retries import TRANSIENT
-from ..compound import Compound, distinct
-from ..entries import encoded
+from ..compound import Compound
+from ..compound_requests import payload_of
+from ..entries import bulks_of
 
 TIMEOUT_S = 30.0
-MANY_WORDS = 1000  # from this number on, redis-py would take longer to encode a request than the cell to execute it
 LOOK_S = 0.5  # of silence, after which another replica may be the master
 
 
@@ -36,6 +35,13 @@ class Packed(NamedTuple):
 
 
 Single = Entry | Packed
+
+
+class Bulks(NamedTuple):
+    """The last words of a request, encoded: redis-py would take longer for many than the cell to execute them."""
+
+    words: int
+    data: bytes
 
 
 class Target(RemoteCell):
@@ -79,12 +85,11 @@ class Target(RemoteCell):
         try:
             with self.client.client() as client:
                 connection: Any = client.connection
-                if len(request) < MANY_WORDS:
-                    connection.send_command(*request)
+                if isinstance(last := request[-1], Bulks):
+                    head = bulks_of(bytes(connection.encoder.encode(word)) for word in request[:-1])
+                    connection.send_packed_command([b"*%d\r\n%b%b" % (len(request) - 1 + last.words, head, last.data)])
                 else:
-                    encode = connection.encoder.encode
-                    words = [word if type(word) is bytes else bytes(encode(word)) for word in request]
-                    connection.send_packed_command([encoded(words)])
+                    connection.send_command(*request)
                 self.await_reply(connection)
                 return client.parse_response(connection, request[0])
         except redis.ResponseError as error:
@@ -135,7 +140,7 @@ def _master_first(info: Info) -> list[Address]:
 def packed(entry: Entry | Compound, longest: int) -> Single | Compound:
     """Return a key in the form in which it is written: a short collection as a payload of at most that length."""
     if isinstance(entry, Compound) and entry.items.is_short:
-        payload = pack_collection(entry.type, distinct(entry.type, entry.items), for_7_2=True)
+        payload = payload_of(entry)
         if len(payload) <= longest:
             return Packed(entry.key, payload, entry.deadline, entry.database)
     return entry
