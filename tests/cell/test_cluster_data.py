@@ -26,10 +26,11 @@ from fastpaxos_live.client import Client
 from fastpaxos_live.disk.snapshots import Entry
 from fastpaxos_live.ops.backup import fetch
 from fastpaxos_live.ops.errors import CommandFailed
+from fastpaxos_live.ops.migrate.entries import encoded
 from fastpaxos_live.ops.migrate.follow import copy, cutover, fence
 from fastpaxos_live.ops.migrate.follow.cell import Destination
 from fastpaxos_live.ops.migrate.follow.routing import divided
-from fastpaxos_live.ops.migrate.follow.steps import COMMANDS_MAX, cut, encoded
+from fastpaxos_live.ops.migrate.follow.steps import COMMANDS_MAX, cut
 from fastpaxos_live.ops.migrate.read import server
 from fastpaxos_live.ops.migrate.write import keys as key_writer
 from fastpaxos_live.ops.migrate.write import pieces

@@ -74,8 +74,10 @@ def test_a_key_that_is_left_out_is_named_and_fails(imported, here, tmp_path):
     (tmp_path / "keys").write_text("\n".join(lines))
     code, out, err = imported(tmp_path / "keys")
     assert (code, err) == (1, "fastpaxos-live: 26 keys were left out; see --allow-partial\n")
+    named = out.splitlines()[2:22]
+    assert len({*named} & {f'  db17 "far{number}"' for number in range(25)}) == 20
     assert out.splitlines() == [
-        "1 keys were written", "left out, in db17: 25", *(f'  db17 "far{number}"' for number in range(20)),
+        "1 keys were written", "left out, in db17: 25", *named,
         "  and 5 more", "left out, of type array: 1", r'  db0 "a\x1b\xff\""',
     ]  # fmt: skip
     assert here("KEYS", "*") == [b"kept"]

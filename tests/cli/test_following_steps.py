@@ -3,8 +3,9 @@
 import pytest
 
 from fastpaxos_live.ops.errors import CommandFailed
+from fastpaxos_live.ops.migrate.entries import encoded
 from fastpaxos_live.ops.migrate.follow import link
-from fastpaxos_live.ops.migrate.follow.steps import COMMANDS_MAX, IDEMPOTENT, SCRIPT_WORDS_MAX, cut, encoded
+from fastpaxos_live.ops.migrate.follow.steps import COMMANDS_MAX, IDEMPOTENT, SCRIPT_WORDS_MAX, cut
 
 
 def stream(text):

@@ -13,7 +13,7 @@ from fastpaxos_live.codec.crc64 import crc64
 from fastpaxos_live.config.password import password_at
 from fastpaxos_live.disk.snapshots import Entry
 from fastpaxos_live.ops.migrate.entries import Format, lines_of
-from fastpaxos_live.ops.migrate.read import files, rdb, records
+from fastpaxos_live.ops.migrate.read import files, keyspace, rdb, records
 from fastpaxos_live.ops.migrate.read.source import url_of
 from fastpaxos_live.ops.migrate.read.tally import Tally
 from fastpaxos_live.spec.operations import BITOP_BYTES_MAX
@@ -111,8 +111,7 @@ def requests(*lines):
     ["SET a 1", "PEXPIREAT a 1900000000"], ["SADDEX s 9 1", "INCR s"], ["MULTI", "EXEC now"], ["SELECT -1"],
 ])  # fmt: skip
 @pytest.mark.parametrize("name", ["keys", "keys.aof"])
-def test_the_core_does_with_arrays_what_is_done_with_lines(tmp_path, name, lines):
-    """Only whole arrays are fed to the core."""
+def test_feeding_the_core_changes_no_result(tmp_path, monkeypatch, name, lines):
     def outcome(data):
         (tmp_path / name).write_bytes(data)
         try:
@@ -120,7 +119,9 @@ def test_the_core_does_with_arrays_what_is_done_with_lines(tmp_path, name, lines
         except InputError as error:
             return str(error)
 
-    assert outcome(requests(*lines)) == outcome("\n".join(lines).encode())
+    fed = outcome(requests(*lines))
+    monkeypatch.setattr(keyspace, "_PLAIN", set())  # Python judges each request
+    assert outcome(requests(*lines)) == fed == outcome("\n".join(lines).encode())
 
 
 def test_a_log_keeps_a_field_whose_deadline_has_passed(tmp_path):

@@ -144,12 +144,11 @@ class Chunks(Target):
             with suppress(ValueError):
                 _dumps.members_to_dump(_dumps.records_in(data[24:], 0), type)
         with suppress(ValueError):
-            for run in _dumps.runs_in(data[24:], {0: data[-30:]}, Run, SHORT_BYTES):
+            for run in _dumps.runs_of(_dumps.records_in(data[24:], 0), {0: data[-30:]}, Run, SHORT_BYTES):
                 check_run(run)
-        array = encoded([data, b""])
-        record = bytes([16, 0, 0, 0]) + len(array).to_bytes(4, "little") + data[:15].ljust(16) + array
-        [run] = _dumps.runs_in(bytes(2) + record, {}, Run, SHORT_BYTES)
-        assert [*unpacked([run])] == [Message(int.from_bytes(data[:15].ljust(16)), [data, b""])]
+        id = data[:15].ljust(16)
+        [run] = _dumps.runs_of([(id, encoded([data, b""]))], {}, Run, SHORT_BYTES)
+        assert [*unpacked([run])] == [Message(int.from_bytes(id), [data, b""])]
         check_run(run)
 
 

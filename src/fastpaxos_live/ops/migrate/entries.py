@@ -11,12 +11,14 @@ from enum import StrEnum
 from itertools import repeat
 from typing import Any
 
-from ...codec.rdb_items import HASH, TYPES, Item
+from ...codec.rdb_items import HASH, STREAM, TYPES, Item
 from ...disk.snapshots import Entry
 from ...disk.tools.dumps._dumps import Batch, requests_for, to_json, to_resp
+from ...disk.tools.dumps.snapshot import stream_items
 from ...spec.collections import FIELD_DEADLINE_MAX
 from ...spec.limits import DATABASES_MAX
 from ...text import did_you_mean, quoted
+from . import compound
 from .compound import Compound, Items
 from .compound_json import Bytes, described, items_of, value_of
 from .compound_requests import Adds, requests_of
@@ -45,7 +47,9 @@ def found_of(entry: Entry | Compound, time_ms: int = 0) -> Entry | Compound:
     from ...reference.store.fields import deadlines_in
 
     type, items, deadline = NAMES[entry.collection.type], items_in(*entry.collection), entry.deadline
-    if type == HASH and entry.collection.extra:
+    if type == STREAM:
+        items = stream_items([entry.collection.records], entry.collection.extra, compound.PIECE_BYTES)
+    elif type == HASH and entry.collection.extra:
         items = (item for item in items if len(item) == 2 or item[2] > time_ms)
         deadline = deadlines_in(entry.collection.extra)[1]  # that of the entry may be the last field's
     return Compound(entry.key, type, Items(items), deadline, entry.database)
@@ -249,9 +253,9 @@ def encoded(parts: list[bytes] | Adds) -> bytes:
     """Return a request, or several."""
     if isinstance(parts, Adds):
         return b"".join([b"*%d\r\n%b" % command for command in parts.commands])
-    return b"*%d\r\n" % len(parts) + bulks_of(map(bytes, parts))
+    return b"*%d\r\n" % len(parts) + as_bulks(map(bytes, parts))
 
 
-def bulks_of(words: Iterable[bytes]) -> bytes:
+def as_bulks(words: Iterable[bytes]) -> bytes:
     """Return words as bulk strings."""
     return requests_for(repeat(b""), words)

@@ -5,6 +5,7 @@ own.
 """
 
 from collections.abc import Callable, Iterator, Sequence
+from itertools import takewhile
 
 from ...codec.rdb import RDB_STRING, RDB_VALKEY, RDB_VERSION, packed_length, packed_string
 from ...codec.rdb_items import ID_HALF, Group, Item, Run, State
@@ -14,7 +15,7 @@ from ...disk.files import Readable
 from ...disk.snapshots import BadSnapshot
 from ...disk.tools.crc64 import extend
 from ...disk.tools.dumps._dumps import Batch, members_to_dump, records_in, to_dump, to_node
-from ...disk.tools.dumps.snapshot import Pieces, Single, StoredStream, batches_in
+from ...disk.tools.dumps.snapshot import Pieces, Single, batches_in, stream_items
 from ...disk.tools.walk import time_of
 from ...reference.commands.dump_items import NAMES
 from ...reference.commands.streams_fields import texts_of
@@ -165,10 +166,11 @@ def _timed_hash(key: bytes, pieces: Pieces, time_ms: int, for_valkey: bool) -> I
 
 
 def _stream(key: bytes, pieces: Pieces, for_older: bool) -> Iterator[bytes]:
-    stream = StoredStream(pieces)
-    yield bytes([RDB_STREAM_2]) + packed_string(key) + packed_length(sum(1 for _ in stream.runs()))
+    extra = [*pieces.records(TREE_EXTRA)]
+    nodes = takewhile(lambda item: isinstance(item, Run), stream_items(pieces.lists(TREE_MAIN), extra))
+    yield bytes([RDB_STREAM_2]) + packed_string(key) + packed_length(sum(1 for _ in nodes))
     length = first = 0
-    items = stream.items()
+    items = stream_items(pieces.lists(TREE_MAIN), extra)
     while isinstance(item := next(items), Run):
         data = to_node(item.data, item.length, not for_older)
         yield packed_string(item.id.to_bytes(ID_BYTES, "big")) + packed_length(len(data)) + data

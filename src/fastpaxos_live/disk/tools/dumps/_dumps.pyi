@@ -1,6 +1,6 @@
 """`room` is the size of the largest collection that a batch takes, as `Items` counts it."""
 
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from typing import Any, TypeVar
 
 from ....codec.rdb_items import Item, Message, Run
@@ -55,8 +55,8 @@ def from_chunk(data: bytes, at: int, version: int, database: int, scope: Scope) 
 def from_lines(text: str, at: int, decode: Callable[[str], Any], deadlines: range, room: int) -> tuple[Batch, int]:
     """Return the keys in some lines at a place of a text in JSON, or none, and the place after them."""
 
-def runs_in(piece: bytes, templates: dict[int, bytes], run: type[Run], room: int) -> list[Run]:
-    """Return the messages in the value of a stream's piece. Raises ValueError."""
+def runs_of(records: list[tuple[bytes, bytes]], templates: dict[int, bytes], run: type[Run], room: int) -> list[Run]:
+    """Return the messages in records of a stream's main tree. Raises ValueError."""
 
 def messages_in(run: bytes, message: type[Message]) -> list[Message]:
     """Return the messages in the data of a run."""
@@ -66,6 +66,12 @@ def records_in(piece: bytes, tree: int) -> list[tuple[bytes, bytes]]:
 
 def requests_for(heads: Iterable[bytes], keys: Iterable[bytes]) -> bytes:
     """Return a request for each key: its head, and the key as the last word."""
+
+def commands_in(data: bytes, at: int) -> Iterator[tuple[bytes, tuple[int, bytes], int]]:
+    """Yield each whole command: its name in lower case, its form of `to_commands`, and its end. Raises ValueError."""
+
+def words_in(bulks: bytes) -> list[bytes]:
+    """Return the words in bulk strings. Raises ValueError."""
 
 def replies_in(data: bytearray, error: Callable[[bytes], object]) -> tuple[list[Any], int]:
     """Return the whole replies, and their size. Raises ValueError."""

@@ -43,13 +43,15 @@ cdef class Runs:
         self.kind, self.room, self.made, self.out = kind, room, [], Output()
 
     cdef bint add(self, uint64_t ms, uint64_t sequence, Text array) except -1:
-        # Return False for a message that is out of order, or has no pairs of texts.
+        # Return False for a message that is out of order, or is not pairs of whole texts.
         cdef Text rest = array
         cdef size_t texts = stream_take_number(&rest), size = ITEM_TEXT_BYTES * (texts + 1), text, _
         if not texts or texts & 1 or ms < self.last[0] or ms == self.last[0] and sequence <= self.last[1]:
             return False
         for _ in range(texts):
-            text = text_next(&rest).size
+            text = stream_take_bytes(&rest, stream_take_number(&rest)).size
+            if stream_take_bytes(&rest, 2).size < 2:
+                return False
             size, self.longest = size + text, max(self.longest, text)
         self.last[0], self.last[1] = ms, sequence
         if not self.length:
@@ -99,24 +101,19 @@ cdef inline uint64_t big_number(const char *at) noexcept nogil:
     return number
 
 
-def runs_in(bytes piece not None, dict templates not None, kind, size_t room):
-    cdef Text rest = view_from(piece, PIECE_HEAD_BYTES), array
+def runs_of(list records not None, dict templates not None, kind, size_t room):
     cdef Runs runs = Runs(kind, room)
     cdef Output expanded = Output()
-    cdef Raw raw
-    while raw_next(&rest, &raw):
-        array = raw.value
-        if raw.tree != TREE_MAIN:
-            continue
+    cdef Text id, array
+    for key, value in records:
+        id, array = view_of(key), view_of(value)
         if stream_is_short(array):
             names = templates.get(stream_take_bytes(&array, STREAM_SHORT_HEAD).at[0], b"")
             buf_clear(&expanded.buf)
             stream_expand(&expanded.buf, view_of(names), array)
             array = text_of(expanded.buf.data, expanded.buf.end)
-        if raw.key.size != RDB_ID_BYTES or not runs.add(big_number(raw.key.at), big_number(raw.key.at + 8), array):
+        if id.size != RDB_ID_BYTES or not runs.add(big_number(id.at), big_number(id.at + 8), array):
             raise ValueError("an entry of a stream is malformed")
-    if rest.size:
-        raise ValueError("a piece of a collection is malformed")
     return runs.ended()
 
 

@@ -7,14 +7,14 @@ from typing import NamedTuple
 from ....codec.chunks import StoredEntry, entries_of, piece_encode
 from ....codec.rdb_items import ID_HALF, Item, Run, State
 from ....codec.times import shifted_chunk
-from ....spec.collections import TREE_EXTRA, TREE_MAIN, TYPE_STREAM
+from ....spec.collections import TREE_MAIN, TYPE_STREAM
 from ....spec.formats import CHUNK_BYTES, ENTRY_BYTES, ENTRY_BYTES_1, ENTRY_FORM_AT, FORM_COLLECTION, SECTION_ENTRIES
 from ....spec.limits import DATABASES_MAX, REQUEST_SLACK
 from ...files import Readable
 from ...snapshots import OF_DATABASES, Chunk, cell_of, handle_in, offset_in, read_chunk, read_chunks
 from ..slots import Share, share_of
 from ..walk import time_of
-from ._dumps import Batch, from_chunk, records_in, runs_in
+from ._dumps import Batch, from_chunk, records_in, runs_of
 
 SHORT_BYTES = REQUEST_SLACK // 4  # of a collection that goes into a batch
 SIZES = Struct("<II")  # of its key and its value: how an entry begins
@@ -73,36 +73,6 @@ class Pieces:
             yield read_chunk(self._file, offset, number, self._cell_id).payload[part]
 
 
-class StoredStream:
-    """The items of a stream, with wall times. Its messages can be read again and again. Raises as `Pieces.lists`."""
-
-    def __init__(self, pieces: Pieces, room: int = SHORT_BYTES) -> None:
-        from ....reference.commands.streams_fields import templates_in  # late: most snapshots don't need it
-
-        self._pieces, self._room, self._extra = pieces, room, [*pieces.records(TREE_EXTRA)]
-        self._templates = templates_in(self._extra)
-
-    def runs(self) -> Iterator[Run]:
-        """Yield its messages."""
-        for piece in self._pieces.values():
-            yield from runs_in(piece, self._templates, Run, self._room)
-
-    def items(self) -> Iterator[Item]:
-        """Yield its runs, and then the other items."""
-        from ....reference.commands.dump_items import items_in
-
-        length = last_id = 0
-        for run in self.runs():
-            length, last_id = length + run.length, run.last_id
-            yield run
-        # The stored state is relative to the last entry, and to the number of entries.
-        last = [(last_id.to_bytes(16), b"*0\r\n")] * bool(length)
-        state, *rest = [*items_in(TYPE_STREAM, last, self._extra)][len(last) :]
-        assert isinstance(state, State)
-        yield state._replace(entries_added=min(state.entries_added - len(last) + length, ID_HALF >> 1))
-        yield from rest
-
-
 class Single(NamedTuple):
     """A key that is in no batch, or an entry of a database that no client can select."""
 
@@ -151,6 +121,23 @@ def batches_of(
             left, pieces = left - 1, Pieces(file, cell_id, scope.offset_ms)
         if left or at != len(chunk.payload):
             raise ValueError("the entries do not fill their chunk")
+
+
+def stream_items(main: Iterable[list[Pair]], extra: list[Pair], room: int = SHORT_BYTES) -> Iterator[Item]:
+    """Yield the items of a stream with these records in its trees, its messages in runs. Raises ValueError."""
+    from ....reference.commands.dump_items import items_in  # late: most snapshots don't need these
+    from ....reference.commands.streams_fields import templates_in
+
+    templates, length = templates_in(extra), 0
+    last: list[Pair] = []
+    for records in filter(None, main):
+        yield from runs_of(records, templates, Run, room)
+        length, last = length + len(records), records[-1:]
+    # The stored state is relative to the last entry, and to the number of entries.
+    state, *rest = [*items_in(TYPE_STREAM, last, extra)][len(last) :]
+    assert isinstance(state, State)
+    yield state._replace(entries_added=min(state.entries_added - len(last) + length, ID_HALF >> 1))
+    yield from rest
 
 
 def entry_at(data: bytes, version: int, at: int) -> tuple[slice, bool]:

@@ -13,10 +13,11 @@ from ....client import code_of
 from ....spec.limits import DATABASES_MAX, POSITION_BYTES_MAX
 from ...errors import CommandFailed
 from ...remote.retries import TRANSIENT, NotYet
+from ..entries import encoded
 from ..read.pipeline import exchange
 from ..write.target import Target, longest_value
 from .source import Mark
-from .steps import FLUSHES, SCRIPT_WORDS_MAX, Step, Stopped, Words, encoded
+from .steps import FLUSHES, SCRIPT_WORDS_MAX, Step, Stopped, Words
 
 OWNER_CHARACTERS = 16
 REPLICA = b"replica:"  # a position that begins so makes the cell answer as a replica of Redis

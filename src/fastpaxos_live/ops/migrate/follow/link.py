@@ -19,9 +19,9 @@ import redis
 from ....text import Url
 from ...errors import CommandFailed
 from ...files import lack_of_room
+from ..entries import encoded
 from ..read.server import connect
 from .source import Mark, Shard
-from .steps import encoded
 
 PART_BYTES = 1 << 20
 # A busy master sends tens of thousands of packets a second, so after a short part the thread lets more arrive.

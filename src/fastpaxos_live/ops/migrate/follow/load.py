@@ -9,12 +9,12 @@ from ....disk.tools.dumps._dumps import to_commands
 from ..batch import Batch
 from ..compound import Compound
 from ..compound_requests import ADDS, Adds, requests_of
-from ..entries import request_of
+from ..entries import as_bulks, request_of
 from ..read.dump import Dump
 from ..read.tally import Tally
 from ..write.target import Packed, packed
 from .link import PART_BYTES, Spool
-from .steps import SCRIPT_WORDS_MAX, Step, Words, as_bulks
+from .steps import SCRIPT_WORDS_MAX, Step, Words
 
 STEP_COMMANDS = 1000
 STEP_BYTES = 256 << 10

@@ -4,12 +4,14 @@ from bisect import bisect_right
 from collections.abc import Iterator, Sequence
 
 from ....codec.slots import key_slot
+from ....disk.tools.dumps._dumps import words_in
 from ....service.commands.introspection import keys_and_uses
 from ....service.lookup import lookup
 from ....service.reply import CommandError
 from ....spec.commands import COMMANDS
+from ..entries import as_bulks
 from .load import MEMBER_WORDS
-from .steps import Step, Stopped, Words, as_bulks, words_in
+from .steps import Step, Stopped, Words
 
 TO_ALL = {b"select", b"flushall", b"flushdb"}
 DIVISIBLE = {b"mset": 2, b"del": 1, b"unlink": 1}  # the words for each key. No key's result depends on another

@@ -7,11 +7,13 @@ that needs a stale key, or one that is left out, makes the keys that it writes s
 from collections.abc import Iterator
 from dataclasses import replace
 
+from ....disk.tools.dumps._dumps import words_in
 from ....service.commands.introspection import keys_and_uses
 from ....service.reply import CommandError
+from ..entries import as_bulks
 from ..selection import Selection
 from .routing import DIVISIBLE, ONE_KEY, head_of
-from .steps import MEASURING, Anew, Step, Words, as_bulks, words_in
+from .steps import MEASURING, Anew, Step, Words
 
 Key = tuple[int, bytes]  # with its database at the source
 Command = tuple[int, bytes]  # as in a step

@@ -9,10 +9,11 @@ from xxhash import xxh3_64_hexdigest
 
 from ....text import Address, Url
 from ...errors import CommandFailed
+from ..entries import encoded
 from ..read.pipeline import exchange
 from ..read.server import Master, check_node, connect, identity_of, is_replica_of_cell, masters_of, reachable
 from .family import Family, has_listening_sentinels, id_of, replicas_in, url_at
-from .steps import Words, encoded
+from .steps import Words
 
 MAJOR_MIN = 7  # earlier releases send their replicas durations in place of deadlines, and scripts in place of writes
 

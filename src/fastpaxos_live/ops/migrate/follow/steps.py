@@ -1,15 +1,17 @@
 """Cuts a replication stream into steps, each of which the cell applies atomically.
 
-This is all the work that Python does for each write. It only finds the end of a command, and passes its bytes on.
+This is all the work that Python does for each write. Compiled code finds the commands, and their bytes are passed on.
 """
 
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass, field
 from itertools import takewhile
 
+from ....disk.tools.dumps._dumps import commands_in, words_in
 from ....spec.limits import USUAL_VALUE_BYTES_MAX
 from ....text import Address
 from ...errors import CommandFailed
+from ..entries import as_bulks
 from ..read.tally import shown
 
 Words = list[bytes]
@@ -25,24 +27,6 @@ STREAM_OPTIONS = {
     b"nomkstream": 0, b"keepref": 0, b"delref": 0, b"acked": 0, b"maxlen": 1, b"minid": 1, b"limit": 1, b"idmp": 2,
     b"idmpauto": 1}
 SPENT = {b"keepref", b"limit", b"idmp", b"idmpauto"}
-
-
-def as_bulks(words: Words) -> bytes:
-    return b"".join([b"$%d\r\n%b\r\n" % (len(word), word) for word in words])
-
-
-def encoded(words: Words) -> bytes:
-    """Return a request."""
-    return b"*%d\r\n%b" % (len(words), as_bulks(words))
-
-
-def words_in(bulks: bytes) -> Words:
-    words, at = [], 0
-    while at < len(bulks):
-        start = bulks.index(b"\n", at) + 1
-        at = start + int(bulks[at + 1 : start]) + 2
-        words.append(bulks[start : at - 2])
-    return words
 
 
 @dataclass
@@ -134,25 +118,6 @@ IDEMPOTENT = b"idmp"  # the note for any trace of an idempotent producer
 SPECIAL = {b"select", *REWRITTEN, *DROPPED, *NOTED}
 
 
-def _commands(data: bytes, at: int) -> Iterator[tuple[bytes, int, int, int]]:
-    # Yields of each whole command: its name, its number of words, and where these begin and end. Raises ValueError.
-    find, size = data.find, len(data)
-    while first := find(b"\n", at) + 1:
-        if data[at] != 42 or (count := int(data[at + 1 : first])) < 1:  # "*"
-            raise ValueError(data[at : at + 30])
-        if not (start := find(b"\n", first) + 1):
-            return
-        at = start + int(data[first + 1 : start]) + 2
-        name = data[start : at - 2]
-        for _ in range(count - 1):
-            if not (start := find(b"\n", at) + 1):
-                return
-            at = start + int(data[at + 1 : start]) + 2
-        if at > size:
-            return
-        yield name.lower(), count, first, at
-
-
 def cut(data: bytes, at: int, database: int, commands_max: int, bytes_max: int) -> Step:
     """Return the step that begins at a place of the data; its size is 0 if more must arrive. Raises CommandFailed.
 
@@ -163,16 +128,17 @@ def cut(data: bytes, at: int, database: int, commands_max: int, bytes_max: int) 
     whole = reached = 0, at, database  # the commands, the place and the database after the last transaction, or command
     enough, enough_at, limit_at = commands_max // SHARE, at + bytes_max // SHARE, at + bytes_max
     try:
-        for name, count, first, end in _commands(data, at):
+        for name, command, end in commands_in(data, at):
+            count = command[0]
             if commands and (count > SCRIPT_WORDS_MAX or end > limit_at or len(commands) >= commands_max):
                 whole = whole if whole[0] else reached
                 break
             if name not in SPECIAL:
-                commands.append((count, data[first:end]))
+                commands.append(command)
                 ends.append(end - at)
             else:
                 is_open = name == b"multi" or is_open and name != b"exec"
-                database = _special(step, name, words_in(data[first:end]), database)
+                database = _special(step, name, words_in(command[1]), database)
                 ends += [end - at] * (len(commands) - len(ends))
             reached = len(commands), end, database
             if not is_open or count > SCRIPT_WORDS_MAX or end > limit_at:

@@ -116,7 +116,7 @@ class Keyspace:
         self._executor.selected, self._number = 0, 1
         try:
             for request in self._unfed(requests) if isinstance(requests, BufferedReader) else requests:
-                if request:
+                if request and not self._is_fed(request):
                     self._execute(request[0].lower(), request[1:])
                 self._number += 1
         except InputError:
@@ -146,6 +146,9 @@ class Keyspace:
             self._number += count
             if size < len(data) and (request := request_in(file)) is not None:
                 yield request
+
+    def _is_fed(self, request: list[bytes]) -> bool:
+        return request[0].lower() in _PLAIN and self._executor.feed(encoded(request), now_ms())[1] > 0
 
     def _hold(self, found: Batch | Found) -> None:
         # At the time 0 no deadline has passed. But XCLAIM takes no time of delivery that lies ahead.

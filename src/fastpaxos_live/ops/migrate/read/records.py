@@ -37,7 +37,7 @@ Record = tuple[int, Any]  # the number of its first line, and its fields; or a b
 class _Line(msgspec.Struct, forbid_unknown_fields=True, gc=False):
     """A record as `export` writes it. `entry_of` reads all others, and names what is wrong with them."""
 
-    key: str | None = None
+    key: Any = None
     value: Any = None
     key_base64: str | None = None
     value_base64: Any = None

@@ -5,7 +5,7 @@ from collections.abc import Callable, Iterator
 from ....codec.rdb_items import STREAM
 from ....disk.files import Readable
 from ....disk.snapshots import BadSnapshot, Entry, Members
-from ....disk.tools.dumps.snapshot import Single, StoredStream, batches_in
+from ....disk.tools.dumps.snapshot import Single, batches_in, stream_items
 from ....scripts.catalog import holds_libraries, unpack
 from ....spec.collections import TREE_EXTRA, TREE_MAIN, TYPE_STREAM
 from ....spec.limits import DATABASES_MAX
@@ -39,8 +39,9 @@ def key_of(found: Batch | Single, time_ms: int = 0) -> Batch | Entry | Compound:
     database, entry, pieces = found
     if pieces is None:
         return Entry(entry.key, entry.value, entry.deadline, database)
-    if entry.value[0] == TYPE_STREAM:
-        items = Items(StoredStream(pieces, compound.PIECE_BYTES).items())
+    extra = [*pieces.records(TREE_EXTRA)]
+    if entry.value[0] == TYPE_STREAM:  # its messages need not be in memory at once
+        items = Items(stream_items(pieces.lists(TREE_MAIN), extra, compound.PIECE_BYTES))
         return Compound(entry.key, STREAM, items, entry.deadline, database)
-    members = Members(entry.value[0], [*pieces.records(TREE_MAIN)], [*pieces.records(TREE_EXTRA)])
+    members = Members(entry.value[0], [*pieces.records(TREE_MAIN)], extra)
     return found_of(Entry(entry.key, b"", entry.deadline, database, collection=members), time_ms)

@@ -26,7 +26,7 @@ from ....spec.limits import SESSION_MS
 from ...errors import CommandFailed
 from ..compound import PIECE_BYTES, TEXT_BYTES, Compound
 from ..compound_requests import Adds, Request, requests_of
-from ..entries import bulks_of
+from ..entries import as_bulks
 from ..read.tally import shown
 from .target import Bulks
 
@@ -107,14 +107,14 @@ def write_in_pieces(
 def _as_parts(requests: list[Request | Adds]) -> Bulks:
     commands: list[tuple[int, bytes]] = []
     for request in requests:
-        commands += request.commands if isinstance(request, Adds) else [(len(request), bulks_of(request))]
+        commands += request.commands if isinstance(request, Adds) else [(len(request), as_bulks(request))]
     words = sum([words for words, _ in commands]) + 2 * len(commands)
     return Bulks(words, b"".join([_then(words) + bulks for words, bulks in commands]))
 
 
 @lru_cache
 def _then(words: int) -> bytes:
-    return bulks_of([b"THEN", b"%d" % words])
+    return as_bulks([b"THEN", b"%d" % words])
 
 
 def _groups(requests: Iterable[Request | Adds]) -> Iterator[tuple[list[Request | Adds], int]]:

@@ -19,7 +19,7 @@ from ...remote.query import Asker, Info, find_master, members_of
 from ...remote.retries import TRANSIENT
 from ..compound import Compound
 from ..compound_requests import payload_of
-from ..entries import bulks_of
+from ..entries import as_bulks
 
 TIMEOUT_S = 30.0
 LOOK_S = 0.5  # of silence, after which another replica may be the master
@@ -86,7 +86,7 @@ class Target(RemoteCell):
             with self.client.client() as client:
                 connection: Any = client.connection
                 if isinstance(last := request[-1], Bulks):
-                    head = bulks_of(bytes(connection.encoder.encode(word)) for word in request[:-1])
+                    head = as_bulks(bytes(connection.encoder.encode(word)) for word in request[:-1])
                     connection.send_packed_command([b"*%d\r\n%b%b" % (len(request) - 1 + last.words, head, last.data)])
                 else:
                     connection.send_command(*request)
