@@ -159,9 +159,9 @@ def test_a_line_of_progress_has_the_time_left_however_the_steps_are_corrected(mo
 
 @pytest.mark.long
 def test_a_real_sweep_with_reads_prices_leases_by_figures_of_its_tables(tmp_path):
-    load = "--reads", "0.5", "--keys", "100", "--load", "10x1", "--rate", "400", "--delay", "20ms", "--p99", "1000"
+    load = "--reads", "0.5", "--keys", "100", "--load", "50x1", "--rate", "200", "--delay", "40ms", "--p99", "1000"
     grid = "--fsync", "always", "--batch-requests", "0", "--rounds", "4"
     result = result_of(tmp_path, "sweep", "--quick", *load, *grid)
     quorum, lease = (row["reading"]["p50_ms"] for row in result["leases"]["rows"])
-    assert lease < 20 <= quorum and unfounded(result) == []
+    assert lease < 40 <= quorum and unfounded(result) == []
     assert '`reads = "lease"` has 0.' in " ".join(kinds.advice_sentences(result))
