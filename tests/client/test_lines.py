@@ -1,6 +1,7 @@
 """The short way of plain requests, with real cells: it gives what redis-py's own way gives."""
 
 import asyncio
+import gc
 import operator
 import os
 import random
@@ -217,6 +218,47 @@ def test_invalidations_are_no_replies(cell, kind):
         done(client.client_tracking_on())
         for count in range(1, 4):
             assert [done(client.incr("n")), done(client.get("n"))] == [count, b"%d" % count]
+
+
+@KINDS
+def test_invalidations_that_a_hook_has_asked_for_are_no_replies(cell, kind):
+    def track(connection):
+        connection.on_connect(), connection.send_command("CLIENT TRACKING ON"), connection.read_response()
+
+    async def track_async(connection):
+        await connection.on_connect(), await connection.send_command("CLIENT TRACKING ON")
+        await connection.read_response()
+
+    hook = track if kind is Client else track_async
+    with using(kind, cell.ports[1], protocol=3, redis_connect_func=hook) as (client, done):
+        for count in range(1, 4):
+            assert [done(client.incr("n")), done(client.get("n"))] == [count, b"%d" % count]
+
+
+@KINDS
+@pytest.mark.parametrize(
+    ("options", "text"), [({"encoding": "latin-1"}, "\xe4"), ({"encoding_errors": "surrogateescape"}, "\udce4")]
+)
+def test_texts_have_the_encoding_of_the_client(cell, kind, options, text):
+    with using(kind, cell.ports[1], decode_responses=True, **options) as (client, done), cell.client(1) as admin:
+        assert [done(client.set("k", text)), done(client.get("k")), admin.get("k")] == [True, text, b"\xe4"]
+
+
+@KINDS
+def test_a_view_with_gaps_gives_its_own_bytes(cell, kind):
+    with using(kind, cell.ports[1]) as (client, done):
+        assert [done(client.set("k", memoryview(b"abcdef")[::2])), done(client.get("k"))] == [True, b"ace"]
+
+
+@pytest.mark.filterwarnings("ignore::ResourceWarning")
+def test_loops_that_have_ended_leave_no_connections(cell):
+    client = AsyncClient(cell.addresses(), client_name="loops")
+    assert [asyncio.run(client.incr("n")) for _ in range(5)] == [1, 2, 3, 4, 5]
+    gc.collect()
+    wait_until(lambda: len(connections(cell, "loops")) <= 2, "the lines of earlier loops to close")
+    assert len(client._places) == 1
+    asyncio.run(client.aclose())
+    gc.collect()
 
 
 @KINDS

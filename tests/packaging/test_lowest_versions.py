@@ -16,6 +16,7 @@ pytestmark = pytest.mark.long
 TESTS = (
     "tests/client/test_client.py", "tests/server/test_config.py", "tests/server/test_admin.py",
     "tests/releases/test_manual.py", "tests/releases/test_stored.py", "tests/cell/test_environment.py",
+    "tests/client/test_lines.py",
 )  # fmt: skip
 
 

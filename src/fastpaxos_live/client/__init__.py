@@ -44,7 +44,7 @@ from .commands import QuickCommands
 from .options import UNIX, of_url, resolve
 from .pipelines import AsyncPipeline as AsyncPipeline
 from .pipelines import Pipeline as Pipeline
-from .places import AsyncPlaces, Places
+from .places import AsyncPlaces, Places, forget_closed_loops
 from .plans import PLANS, Plan, plan_of
 from .replicas import Replicas, Use
 from .requests import code_of as code_of
@@ -119,6 +119,7 @@ class Following(QuickCommands):
         # Returns the semaphore for requests under way. One without a connection would only hold a session. The user is
         # a process, since a child has none of its parent's requests, or an event loop, which its semaphore is bound to.
         if user not in self._places:
+            forget_closed_loops(self._places)
             count = 1 if self._options.get("single_connection_client") else self.replicas.options["max_connections"]
             return self._places.setdefault(user, kind(count, self._seed.retry_s))
         return self._places[user]

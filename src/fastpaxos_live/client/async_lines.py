@@ -15,6 +15,7 @@ from .lines import CLOSED, INCOMPLETE, address_in, reader_for
 from .plans import Plan
 
 SHARED_BYTES_MAX = 16 << 10  # of a request on a shared line
+_COMMAND_NAME = ("",) if redis.VERSION < (5, 3) else ()  # earlier pools need one, and later ones warn of it
 
 
 class AsyncLines:
@@ -98,7 +99,7 @@ class AsyncLine(asyncio.Protocol):
         return reply
 
     async def _open(self) -> None:
-        connection = await self._pool.get_connection()
+        connection = await self._pool.get_connection(*_COMMAND_NAME)
         self._writer = connection._writer  # it closes its transport when it is dropped
         connection._reader = connection._writer = None
         self._transport = self._writer.transport

@@ -4,6 +4,7 @@ import asyncio
 import queue
 import time
 from collections import OrderedDict
+from typing import Any
 
 import redis
 
@@ -11,6 +12,13 @@ from ..spec.limits import SESSIONS_MAX
 from .requests import POOL_FULL
 
 WAIT_S_MAX = 1e9  # `retry_timeout` may be infinite, but not the timeout of a lock or a timer
+
+
+def forget_closed_loops(by_user: dict[Any, Any]) -> None:
+    """Drop what is kept for event loops that are closed: a program may call `asyncio.run` for each request."""
+    for user in [*by_user]:
+        if isinstance(user, asyncio.AbstractEventLoop) and user.is_closed():
+            by_user.pop(user, None)
 
 
 class Places:

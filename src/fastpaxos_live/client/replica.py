@@ -19,11 +19,12 @@ from redis.client import EMPTY_RESPONSE, NEVER_DECODE
 from .async_lines import AsyncLines
 from .connections import NamedConnection, State, longer_timeout
 from .lines import Line
+from .places import forget_closed_loops
 from .plans import Plan
 from .routing import Args
 
 # With one of these options, redis-py does more for a request than the short way would.
-_LONG_WAY = "connection_class", "parser_class", "credential_provider", "cache", "cache_config"
+_LONG_WAY = "connection_class", "parser_class", "credential_provider", "redis_connect_func", "cache", "cache_config"
 
 
 def has_short_way(client: Any, options: dict[str, Any]) -> bool:
@@ -48,6 +49,8 @@ def _packed(args: Args, options: dict[str, Any], state: State) -> bytes:
     # Returns nothing for a request that redis-py must send. It converts more types than hiredis, and handles pushes.
     if NEVER_DECODE in options or EMPTY_RESPONSE in options or "client tracking" in state.changes:
         return b""
+    if memoryview in map(type, args):  # hiredis ignores its strides
+        args = tuple(bytes(one) if type(one) is memoryview else one for one in args)
     try:
         return hiredis.pack_command(args)
     except TypeError, UnicodeError:
@@ -133,7 +136,9 @@ class AsyncReplica(redis.asyncio.Redis):
         pool, loop = self.connection_pool, asyncio.get_running_loop()
         if not (packed := self.has_short_way and _packed(args, options, pool.state)):
             return await self.execute_command(*args, inner=name, extra_s=extra_s, **options)
-        lines = self._lines.get(loop) or self._lines.setdefault(loop, AsyncLines(pool))
+        if (lines := self._lines.get(loop)) is None:
+            forget_closed_loops(self._lines)
+            lines = self._lines[loop] = AsyncLines(pool)
         line = lines.take(plan, len(packed))
         try:
             reply = await line.send(packed, extra_s)
@@ -166,7 +171,7 @@ class AsyncReplica(redis.asyncio.Redis):
         """Close the lines of the running loop, and forget those of loops that are closed."""
         if lines := self._lines.pop(asyncio.get_running_loop(), None):
             lines.close()
-        self._lines = {loop: lines for loop, lines in self._lines.items() if not loop.is_closed()}
+        forget_closed_loops(self._lines)
 
     async def aclose(self, close_connection_pool: bool | None = None) -> None:
         """Close all connections."""
