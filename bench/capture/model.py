@@ -100,10 +100,11 @@ class Model:
         trips = traffic.trips.inferred({sort for kind in self.kinds for sort in kind.sorts}, writing, reads)
         self.pipeline = _set_pipelines(self.kinds, trips)  # that of most requests
         requests = max(1, round(sum(kind.weight for kind in self.kinds)))
-        self.real = real and replace(
-            real, requests=requests, round_trips=round(trips.each * requests),
-            writing_trips=round(trips.writing * requests),
-        )  # fmt: skip
+        self.has_counted_reads = reads is not None
+        if real and trips.is_known:
+            every, may_write = round(trips.each * requests), round(trips.writing * requests)
+            real = replace(real, round_trips=every, writing_trips=may_write)
+        self.real = real and replace(real, requests=requests)
 
     def _follow_lives(self, real: Counts | None) -> None:
         for family in self.families:

@@ -17,6 +17,7 @@ from .calls import NOT_ON_DATA
 from .model import BACKLOG, BLOCK_MS, ELEMENTS, FILL_BYTES_MAX, KEPT, LIFETIME_S, Model
 from .parts import Kind
 from .traffic import OTHER, Traffic
+from .trips import SOCKET
 
 CLIENTS_MAX = 200  # more are mostly connections that did not last
 SOCKET_CLIENTS = 50  # of a Unix socket, where all have the same name
@@ -45,9 +46,10 @@ def summary(model: Model, traffic: Traffic, seconds: float) -> dict[str, Any]:
     left_out: dict[str, dict[str, float]] = {}
     for (name, why), count in model.left_out.most_common():
         left_out.setdefault(why, {})["other commands" if name == OTHER else name.upper()] = count / traffic.commands
-    sockets = sum(client.startswith(b"unix:") for client in traffic.clients)
+    sockets = sum(client.startswith(SOCKET) for client in traffic.clients)
     lines = sorted((count for client, count in traffic.lines_of.items() if client not in traffic.waiting), reverse=True)
     overlap = not sockets and sum(lines[:SHARED_MAX]) >= max(0.9 * sum(lines), traffic.lines_of.total() / 2)
+    about_clients = _about_clients(model, overlap, bool(sockets))
     return {
         "commands": traffic.commands,
         "seconds": seconds,
@@ -56,15 +58,19 @@ def summary(model: Model, traffic: Traffic, seconds: float) -> dict[str, Any]:
         "modelled_share": modelled.total() / on_data if on_data else 0.0,
         "modelled": {name.upper(): count / traffic.commands for name, count in modelled.most_common()},
         "left_out": left_out,
-        "guessed": [*_about_clients(overlap, bool(sockets)), *_about_data(model), *_about_requests(model, traffic)],
+        "guessed": [*about_clients, *_about_data(model), *_about_requests(model, traffic)],
         "overlap": overlap,
         "pipeline": model.pipeline,
         "real": model.real and asdict(model.real),
     }
 
 
-def _about_clients(overlap: bool, has_socket: bool) -> Iterator[str]:
+def _about_clients(model: Model, overlap: bool, has_socket: bool) -> Iterator[str]:
     yield "the pipelines, from the gaps between the commands of a client; and a client for each connection"
+    if not model.has_counted_reads and any(kind.pipeline > 1 for kind in model.kinds):
+        yield "a fast client on the server's machine can look like a pipeline. If yours send none, set `pipeline = 1`"
+    if not model.has_counted_reads and has_socket:
+        yield "no pipelines at a Unix socket. If its clients send some, set `pipeline`"
     if has_socket:
         yield f"{SOCKET_CLIENTS} clients for a Unix socket, since MONITOR does not tell its connections apart"
     if overlap:

@@ -3,6 +3,9 @@
 MONITOR does not show that. But a server executes a pipeline's commands right after each other, while a client that
 waits for a reply leaves a longer gap. The usual gaps depend on the machine and on the sizes. So where the server counts
 its reads from clients, that count decides how many of the gaps are within pipelines.
+
+All clients of a Unix socket have one name, so its gaps may be those between two clients. Only that count can show
+pipelines there.
 """
 
 from array import array
@@ -17,6 +20,8 @@ LINES_MAX = 300_000  # the first ones stand for all
 GAP_S = 60e-6  # on a network no reply comes back sooner, and few commands take longer
 GAP_MAX_S = 0.005  # whatever the server has counted
 PIECE_BYTES = 4096  # a client or a network may cut a pipeline into such pieces, each of which takes a read
+SOCKET = b"unix:"  # the name of such a client begins so
+UNSEEN_SHARE_MAX = 1 / 3  # of the requests. If more may be in unseen pipelines, the round trips are unknown.
 _NO_REQUEST, _WITHIN_TRANSACTION = -1, -2
 
 Sort = tuple[str, ...]  # the names of a request's commands; those that a script has called begin with a space
@@ -35,6 +40,7 @@ class Inferred(NamedTuple):
     depths: dict[Sort, float]  # by sort: its requests, divided by their shares of their round trips
     each: float  # round trips for each request
     writing: float  # ... that may write
+    is_known: bool = True  # otherwise these are upper bounds
 
 
 class Trips:
@@ -77,7 +83,8 @@ class Trips:
     def inferred(self, replayed: Collection[Sort], writing: Collection[Sort], reads: Reads | None) -> Inferred:
         """Return the round trips of the sorts that are replayed."""
         order = np.argsort(self._clients, kind="stable")
-        sorts, trips = np.array(self._sorts)[order], np.cumsum(self._beginnings(reads)[order])
+        at_socket = np.isin(self._clients, [at for name, at in self._numbers.items() if name.startswith(SOCKET)])
+        sorts, trips = np.array(self._sorts)[order], np.cumsum(self._beginnings(at_socket, reads)[order])
 
         def are_of(wanted: Collection[Sort]) -> np.ndarray:
             return np.isin(sorts, [number for sort, number in self._sort_numbers.items() if sort in wanted])
@@ -88,15 +95,17 @@ class Trips:
         counts, shares = Counter(own_sorts.tolist()), np.bincount(own_sorts, 1 / np.bincount(own_trips)[own_trips])
         depths = {sort: counts[at] / float(shares[at]) for sort, at in self._sort_numbers.items() if counts[at]}
         every = len(np.unique(trips[is_replayed | (sorts == _WITHIN_TRANSACTION)]))
-        return Inferred(depths, every / requests, len(np.unique(trips[are_of(writing)])) / requests)
+        is_known = reads is not None or bool(at_socket[order][is_replayed].mean() <= UNSEEN_SHARE_MAX)
+        return Inferred(depths, every / requests, len(np.unique(trips[are_of(writing)])) / requests, is_known)
 
-    def _beginnings(self, reads: Reads | None) -> np.ndarray:
+    def _beginnings(self, at_socket: np.ndarray, reads: Reads | None) -> np.ndarray:
         # Returns for each line whether it begins a round trip: those with the longest gaps do.
         gaps_s = np.array(self._gaps_s)
-        count = int((gaps_s > GAP_S).sum())
-        if reads is not None:
-            share = len(gaps_s) / max(1, self._lines)
-            count = round(min(max(count, share * (reads.calls - reads.bytes / PIECE_BYTES)), share * reads.calls))
+        found: np.ndarray = (gaps_s > GAP_S) | at_socket
+        if reads is None:
+            return found
+        share = len(gaps_s) / max(1, self._lines)
+        count = round(min(max(found.sum(), share * (reads.calls - reads.bytes / PIECE_BYTES)), share * reads.calls))
         found = gaps_s > GAP_MAX_S
         found[np.argsort(-gaps_s, kind="stable")[: max(0, count)]] = True
         return found

@@ -33,7 +33,7 @@ def is_unlike(result: dict[str, Any]) -> bool:
 
 
 def lacks_round_trips(result: dict[str, Any]) -> bool:
-    """Return whether the replay's round trips could not be compared, as with a capture of release 0.7."""
+    """Return whether the replay's round trips could not be compared: a capture of 0.7, or at a cell's socket."""
     rows = result.get("likeness") or ()
     return any(row["figure"] == "round_trips" and row["real"] is None and row["replay"] is not None for row in rows)
 
@@ -61,8 +61,9 @@ def sentences(result: dict[str, Any]) -> Iterator[str]:
         )
     if lacks_round_trips(result):
         yield (
-            "Uncertain: the capture has not looked for pipelines. If the clients send some, the replay is heavier than "
-            f"the real traffic, and {MEANINGS['heavier']} of that traffic than these figures say. Capture it again."
+            "Uncertain: the capture knows no pipelines. If the clients send some, the replay is heavier than the real "
+            f"traffic, and {MEANINGS['heavier']} of that traffic than these figures say. Capture it again, from "
+            "clients that use TCP."
         )
     elif rows and not is_unlike(result):
         unknown = [TITLES[row["figure"]] for row in rows[2:] if (row["real"] is None) != (row["replay"] is None)]

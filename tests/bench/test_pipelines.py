@@ -75,6 +75,24 @@ def test_the_servers_count_of_reads_overrules_the_gaps(gap_s, pause_s, reads, de
     assert model_of(lines, Reads(reads, 400 * 60)).pipeline == depth
 
 
+def of_socket(count, value="v"):
+    return [line("SET", "k", value, at=at * 20e-6, client="unix:/run/redis.sock") for at in range(count)]
+
+
+@pytest.mark.parametrize(
+    ("reads", "depth", "round_trips"), [(None, 1, None), (Reads(400, 400 * 4096), 1, 400), (Reads(40, 400), 10, 40)]
+)
+def test_the_gaps_at_a_unix_socket_are_those_between_its_clients(reads, depth, round_trips):
+    model = model_of(of_socket(400), reads)
+    assert (model.pipeline, model.real.round_trips) == (depth, round_trips)
+
+
+def test_a_capture_says_if_its_pipelines_rest_on_gaps_alone(capture):
+    assert "no pipelines at a Unix socket" in capture(of_socket(400))[1]
+    assert "can look like a pipeline" in " ".join(capture(traffic_of(["SET k v"] * 10))[0]["guessed"])
+    assert "can look like a pipeline" not in " ".join(capture(traffic_of(["SET k v"]))[0]["guessed"])
+
+
 def test_a_transaction_of_several_round_trips_makes_the_replay_lighter():
     model = model_of(traffic_of(["WATCH k"], ["MULTI", "INCR k", "EXEC"]))
     rows = real.compared(model.real, replace(model.real, round_trips=40))
