@@ -137,6 +137,12 @@ class Workload:
         """The requests of a round trip, on average."""
         return 1 / self.round_trips()[0]
 
+    @property
+    def other_depths(self) -> str:
+        """What follows its shape in a title, if some requests have their own depth: " (some x1, x50)"."""
+        others = sorted(self.pipelines().keys() - {self.shape.depth})
+        return f" (some {', '.join(f'x{depth}' for depth in others)})" * bool(others)
+
     def pipelines(self) -> dict[int, list[Request]]:
         """Return the requests that are drawn for the same pipelines, by the depth of those."""
         found: dict[int, list[Request]] = {}

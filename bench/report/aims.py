@@ -44,7 +44,7 @@ def about_aim(result: dict[str, Any]) -> Iterator[str]:
 
 def connections_needed(row: Row) -> float:
     """Return how many connections the rate needs without overlap (Little's law); 0 if the load may have enough."""
-    needed = row["rate"] * row.get("p50_ms", 0) / 1000 / row.get("depth", 1)
+    needed = row["rate"] * row.get("p50_ms", 0) / 1000 / row.get("mean_depth", row.get("depth", 1))
     # A client that waits is in step with the syncs, so its requests may take half as long.
     return float(needed) if needed > 2 * row.get("clients", 0) else 0.0
 

@@ -31,7 +31,8 @@ def tables(result: dict[str, Any]) -> Iterator[Table | str]:
         times += [latency_text(row["reading"], "p50_ms", ",.2f")] if has_reading else []
         versus = f"{ratio_text(ratio.value)}x{' ?' * (not ratio.is_known)}" * (row is not first)
         table.add_row(row["reads"], f"{row['rps']:,.0f}", *times, versus)
-    yield from (table, f"leases: two cells take turns; they allow the clocks' rates an error of {CLOCK_ERROR}")
+    yield table
+    yield f"leases: two cells take turns, and the ratio is that within a round; a clock may drift by {CLOCK_ERROR}"
 
 
 def sentences(result: dict[str, Any]) -> Iterator[str]:

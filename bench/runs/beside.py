@@ -120,7 +120,8 @@ def run(workload: Workload, rounds: int, seconds: float, redis: str, console: Co
 
     prepared: set[str] = set()
     drivers: dict[str, Driver] = {}
-    label = f"{workload.name} {workload.shape}".strip() + f" at {workload.rate:,.0f}/s" * bool(workload.rate)
+    label = f"{workload.name} {workload.shape}{workload.other_depths}".strip()
+    label += f" at {workload.rate:,.0f}/s" * bool(workload.rate)
     reads = not all(request.may_write for request in workload.requests)
     with results.workspace() as (directory, facts), Steps((2 + reads) * rounds, console) as step:
         with cell_and_redis(directory, program.path, with_leases=reads) as ports:

@@ -67,7 +67,8 @@ class Load:
         if self.program:
             return "the program's load"
         name = f"{self.workload.name} " if self.workload and self.workload.name else ""
-        return f"{name}{self.shape}{' overlapping' * self.overlaps} of {self.value_bytes} B"
+        others = replace(self.workload, shape=self.shape).other_depths if self.workload else ""
+        return f"{name}{self.shape}{others}{' overlapping' * self.overlaps} of {self.value_bytes} B"
 
     @property
     def overlaps(self) -> bool:

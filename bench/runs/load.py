@@ -150,6 +150,7 @@ def _run(
         "port": address.port,
         "clients": workload.shape.clients,
         "depth": workload.shape.depth,
+        "other_depths": workload.other_depths,
         "rate": workload.rate,
         "read_share": sum(one.weight for one in requests if not one.may_write) / sum(one.weight for one in requests),
         "keys": workload.keys,
@@ -198,7 +199,8 @@ def tables(result: dict[str, Any]) -> Parts:
         return
     rate = f"{settings['rate']:,.12g} requests/s offered" if settings["rate"] else "closed loop"
     name, cells = settings.get("workload", ""), settings.get("cells", 1)
-    shape = f"{settings['clients']} x {settings['depth']}{', overlapping' * settings.get('overlap', False)}"
+    shape = f"{settings['clients']} x {settings['depth']}{settings.get('other_depths', '')}"
+    shape += ", overlapping" * settings.get("overlap", False)
     title = f"{name} {shape}, {rate}".strip() + f", {cells} cells" * (cells > 1)
     times = {"p50_ms": "p50 ms", "p99_ms": "p99 ms", "p999_ms": "p99.9 ms", "max_ms": "max ms"}
     table = Table.headed(title, "", "requests/s", *times.values(), *FLAWS.values())

@@ -30,7 +30,8 @@ def is_in_time(row: Row, p99_ms: float) -> bool:
 
 def is_of_generator(row: Row, point: Point, p99_ms: float) -> bool:
     """Return whether a miss may be the generator's: it has held the requests back, or had no time to read replies."""
-    is_exhausted = row.get("generator_cpu", 0) > 0.9 and point.load.rate / point.load.shape.depth < SPINNING_RATE
+    round_trips = point.load.rate / point.load.as_workload().mean_depth
+    is_exhausted = row.get("generator_cpu", 0) > 0.9 and round_trips < SPINNING_RATE
     served_ms = row.get("served_p99_ms", row["p99_ms"])
     is_served = served_ms <= p99_ms and served_ms < row["p99_ms"]
     # A stall holds up only one request of each client. But with any clients, all that are due in it would be late.

@@ -51,7 +51,7 @@ class Point:
         row = {**vars(self.setting), "value_bytes": load.value_bytes, **vars(load.shape)}
         row |= {"name": row_name(self.setting, load), "load_bytes": load.bytes_under_way}
         row |= {"load": str(load)} if load.workload or load.program else {}
-        row |= {"rate": load.rate} if load.rate else {}
+        row |= {"rate": load.rate, "mean_depth": load.as_workload().mean_depth} if load.rate else {}
         row |= {key: fmean(run[key] for run in self.runs) for key in COUNTED if key in self.runs[0]}
         for key in ("rps", "mean_ms", *PERCENTS):
             rounds = [run[key] for run in self.runs]

@@ -132,10 +132,10 @@ class Windows:
             wait_until(lambda: cell.info()["fsync"] == wanted["fsync"], f"fsync {wanted['fsync']}", TIMEOUT_S)
         if is_cold and self._program is None:
             # With small batches, a whole load would take long to drain.
-            workload = self._workloads[point.load]
-            light = (
-                replace(workload, shape=replace(workload.shape, depth=1)) if point.setting.batch_requests else workload
-            )
+            light = self._workloads[point.load]
+            if point.setting.batch_requests:
+                singles = tuple(replace(one, pipeline=0) for one in light.requests)
+                light = replace(light, requests=singles, shape=replace(light.shape, depth=1))
             cell.load(light, min(seconds, WARM_UP_S), name, self.slow_ms)
         self._witness.take()
         before, syncs, began = cell.info(), self._syncs(), time.monotonic()

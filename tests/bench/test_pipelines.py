@@ -11,7 +11,9 @@ from bench.capture.trips import Reads
 from bench.load import real, workload_file
 from bench.load.driver import Driver, Server
 from bench.load.real import Counts
-from bench.report import likeness
+from bench.report import aims, likeness
+from bench.runs.grid import Load, Setting
+from bench.runs.turns import PERCENTS, Point
 from tests.bench.scripted import Script, Scripted
 from tests.bench.test_capture import capture as capture
 from tests.bench.test_capture import line
@@ -128,6 +130,14 @@ def test_a_higher_rate_has_more_clients_if_the_file_says_so(tmp_path, options, c
     for text, expected in (MIXED, clients), (MIXED.replace("scale_clients = true", ""), options.get("clients", 4)):
         (file := tmp_path / "mixed.toml").write_text(text)
         assert workload_file.read(str(file), options=options).shape.clients == expected
+
+
+def test_a_load_names_all_its_depths_and_counts_connections_by_their_mean():
+    workload = workload_file.parse(MIXED, "mixed")
+    load = Load(100, workload.shape, replace(workload, name="mixed"), rate=1000)
+    assert str(load) == "mixed 4x10 (some x1) of 100 B"
+    row = Point(Setting(1 << 20, 0, "always"), load, [dict.fromkeys(("rps", "mean_ms", *PERCENTS), 50.0)]).row()
+    assert aims.connections_needed(row) == pytest.approx(1000 * 0.050 * (0.6 / 10 + 0.4))
 
 
 @pytest.mark.parametrize(("rate", "overlap"), [(0, False), (8000, False), (8000, True)])
