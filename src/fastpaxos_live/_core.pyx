@@ -716,6 +716,7 @@ cdef class Replica(LogInterface):
             "compared": c.equal,
             "doubted": c.diverged,
             "same_us": c.same_at,
+            "differed_us": c.differed_at,
         }
 
     def flip(self, uint32_t database, uint64_t place, uint64_t bit):

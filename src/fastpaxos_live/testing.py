@@ -18,7 +18,7 @@ import subprocess
 import sys
 import time
 from collections import deque
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Collection, Mapping, Sequence
 from contextlib import suppress
 from pathlib import Path
 from typing import Any, Self, TextIO
@@ -213,7 +213,8 @@ class Cell:
     replicas with the thread that started them, even if that is killed. `secret` says whether the cell has a secret.
     `restarts` lets a replica restart itself, as after a peer's snapshot; otherwise it exits with code 75. `password` is
     the replicas' `requirepass`, which `client` sends. With `tls` the cell demands TLS, and has a CA in `tls_dir`.
-    `settings` are further keys of `[cell]`: the cells of a cluster need different values of `id`.
+    `settings` are further keys of `[cell]`: the cells of a cluster need different values of `id`. The replicas in
+    `witnesses` start as such; a test may change that set between two starts.
 
     A second Cell on the same directory continues with the data, on other ports. On leaving the context the processes
     are killed; if an exception is the cause, the end of their output is printed.
@@ -237,7 +238,9 @@ class Cell:
         password: str | None = None,
         tls: bool = False,
         settings: Mapping[str, object] | None = None,
+        witnesses: Collection[int] = (),
     ) -> None:
+        self.witnesses = set(witnesses)
         self.password = password
         self._environ = inherited() | ({"FASTPAXOS_REQUIREPASS": password} if password else {})
         if password and not secret:
@@ -311,6 +314,7 @@ class Cell:
                 command += ["--data", str(self.data(i))]
             command += ["--name", self.name_of(i), "--core", self.core]
             command += ["--with-parent"] if self._with_parent else []
+            command += ["--witness"] if i in self.witnesses else []
             self.data(i).mkdir(exist_ok=True)
             if i not in self._begun | self._joined and not any(self.data(i).iterdir()):
                 command.append("--new")
@@ -503,8 +507,9 @@ class Cell:
 
         def equal() -> bool:
             self.check_alive()
-            infos = [self.info(i) for i in self.running()]
-            return len({(info["instance_applied"], info["state_sum"]) for info in infos}) == 1
+            infos = {i: self.info(i) for i in self.running()}
+            sums = {info["state_sum"] for i, info in infos.items() if i not in self.witnesses}
+            return len({info["instance_applied"] for info in infos.values()}) == 1 and len(sums) <= 1
 
         wait_until(equal, "replicas with equal state")
 

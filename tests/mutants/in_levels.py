@@ -101,10 +101,10 @@ MUTANTS = (
     Mutant(
         "let blank disks outvote a generation", "host/roster",
         "        if hello.incarnation and hello.begun and kind is not None:\n"
-        "            self._witnesses[hello.name] = _Witness(hello.past.lineage, hello.disk_id, now, counts_from)\n"
+        "            self._dissenters[hello.name] = _Dissenter(hello.past.lineage, hello.disk_id, now, counts_from)\n"
         "        if kind not in LOST or not hello.begun:\n",
         "        if hello.incarnation and kind is not None:\n"
-        "            self._witnesses[hello.name] = _Witness(hello.past.lineage, hello.disk_id, now)\n"
+        "            self._dissenters[hello.name] = _Dissenter(hello.past.lineage, hello.disk_id, now)\n"
         "        if kind not in LOST:\n",
         "bootstrap",
     ),

@@ -39,7 +39,7 @@ MUTANTS = (
         "keep the origin of a generation in memory only", "disk/datadir",
         "if meta.level < LEVEL_ORIGINS:", "if True:"),
     _planted(
-        "count restored copies beside their originals", "host/roster", " or witness.at < witness.counts_from:", ":"),
+        "count restored copies beside their originals", "host/roster", " or its.at < its.counts_from:", ":"),
     _planted(
         "give up later writes for a recovery", "peers/handshake", " and not is_rival and is_found", " and is_found"),
     _planted(

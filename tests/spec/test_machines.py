@@ -47,6 +47,7 @@ Log = list[tuple[int, int]]  # number and time of instances 1, 2, ...
 STANDARD = {
     "me": 1, "lease_grant": 4, "silence": 6, "lease_master": 3, "heartbeat_period": 2, "boost_period": 6, "resend": 2,
     "patience": 3, "give_up": 6, "slots": 2, "slots_for_epoch": 1, "sub_lease": 1, "sub_lease_wait": 2,
+    "witness": 0,
 }  # fmt: skip
 
 

@@ -137,6 +137,7 @@ cdef void world_init(World *w) noexcept nogil:
         s = &w.nodes[r].machines
         s.host = &w.nodes[r]
         s.me = r
+        s.witness = r == bounds.witness
         s.replicas = bounds.replicas
         s.lease_grant = s.silence = bounds.lease_2 if r == 2 and bounds.lease_2 else bounds.lease
         s.acceptor.lease_stored = w.nodes[r].disk_lease = <uint8_t>s.lease_grant
@@ -205,7 +206,7 @@ cdef bint possible(World *w, uint32_t kind, uint32_t r, uint32_t arg) noexcept n
     if kind == STAND:
         return (
             w.used.stands < bounds.stands and r <= bounds.coordinators and may_stand(w, n)
-            and s.acceptor.state != ACCEPTOR_NONVOTING
+            and s.acceptor.state != ACCEPTOR_NONVOTING and not s.witness
         )
     if kind == TICK:
         return may_tick(w, n)

@@ -188,6 +188,10 @@ SCOPES = (
         {**HAND_OVER, "rounds": 2, "stands": 1, "crashes": 1, "submits": 1},
     ),
     Scope(
+        "hand-over, witness", "a master with a write in flight hands over to a witness, and is elected again",
+        {**HAND_OVER, "rounds": 3, "stands": 1, "crashes": 0, "submits": 1, "witness": 2},
+    ),
+    Scope(
         "hand-over, boost", "a master boosts and hands over, and its successor hands back",
         {**HAND_OVER, "rounds": 4, "stands": 0, "crashes": 0, "boosts": 1, "leaves": 2},
     ),

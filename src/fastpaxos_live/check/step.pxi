@@ -18,6 +18,7 @@ cdef class Stepper:
         s.replicas = 3
         s.membership.members = machines_all(s)
         s.me = settings["me"]
+        s.witness = settings["witness"]
         s.lease_grant = settings["lease_grant"]
         s.silence = settings["silence"]
         s.lease_master = settings["lease_master"]

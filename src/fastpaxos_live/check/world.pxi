@@ -105,6 +105,7 @@ cdef struct Bounds:
     uint8_t leaves         # masters begin a hand-over, up to this number of times
     uint8_t tokens         # when a master crashes, its token may reach the others
     uint8_t parts          # a part of an Accept arrives, up to this number of times
+    uint8_t witness        # that replica is one; 0: none is
     uint8_t mistake        # a Mistake
 
 cdef enum Mistake:         # they are the host's, so no mutant of the machines has them
@@ -751,6 +752,8 @@ cdef void world_check(World *w) noexcept nogil:
     world_check_primary_order(w, chosen)
     for r in range(1, bounds.replicas + 1):
         n = &w.nodes[r]
+        if r == bounds.witness and n.machines.coordinator.state != COORDINATOR_IDLE:
+            fail(b"a witness runs for election")
         for i in range(1, n.applied + 1):
             if not chosen[i]:
                 fail(b"something is committed that was not chosen")

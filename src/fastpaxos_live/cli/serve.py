@@ -18,7 +18,7 @@ from typing import Annotated
 import typer
 
 from ..config.cell import CellConfig, ConfigError
-from ..config.environment import CONFIG, NAME, load_settings, path_in, with_options
+from ..config.environment import CONFIG, NAME, WITNESS, load_settings, path_in, with_options
 from ..config.password import read_password
 from ..cores import CORES
 from ..disk.names import JOINED
@@ -54,6 +54,9 @@ SecretOption = Annotated[Path | None, typer.Option(
     help="The file with the cell's secret, in place of the configured one.")]
 PasswordOption = Annotated[Path | None, typer.Option(
     help="The file with the cell's password, in place of the configured one.")]
+
+WitnessOption = Annotated[bool, typer.Option(
+    "--witness", help="Vote and keep the usual files, but load no keys, and never lead; as `witness = true` does.")]
 
 
 def serve(
@@ -95,6 +98,7 @@ def serve(
     secret_file: SecretOption = None,
     password_file: PasswordOption = None,
     tls_dir: TlsOption = None,
+    witness: WitnessOption = False,
 ) -> None:
     """Run one replica in the foreground, until SIGINT or SIGTERM.
 
@@ -106,6 +110,8 @@ def serve(
         again = None  # a pipe can't be read twice
     if with_parent:
         end_with_parent(check=again is None or not again.count)
+    if witness:
+        os.environ[WITNESS] = "true"
     paths = {"data": data, "secret": secret_file, "requirepass_file": password_file, "tls_dir": tls_dir}
     settings = partial(_settings_with, paths, partial(settings_for, config, name, join, address))
     cell, known = settings() if again is None or not again.count else when_valid(again, settings)

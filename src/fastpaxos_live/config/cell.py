@@ -76,6 +76,7 @@ class ReplicaConfig:
     data: Path  # absolute; no other replica on its host uses it
     listen: Mapping[str, tuple[Address, ...]] = field(default_factory=dict, hash=False)  # by role; absent: "auto"
     standing: int = VOTER
+    witness: bool = False
 
     def __post_init__(self) -> None:
         """Raise ConfigError for names that are too long for the log."""
@@ -154,6 +155,11 @@ class CellConfig:
     def voters(self) -> tuple[ReplicaConfig, ...]:
         """The replicas without the learners."""
         return tuple(replica for replica in self.replicas if replica.seat().is_voter)
+
+    @property
+    def full_replicas(self) -> tuple[ReplicaConfig, ...]:
+        """The replicas without the witnesses: those that serve clients."""
+        return tuple(replica for replica in self.replicas if not replica.witness)
 
     def value_of(self, setting: Setting) -> Any:
         """Return the value of a setting that is not one of `[[replica]]`."""
@@ -239,6 +245,7 @@ def config_of(
                   for each in paths)
     replicas = tuple(parse_replica(row, number, base, lenient, cell.listen) for number, row in enumerate(rows, 1))
     check_distinct(replicas)
+    check_witnesses(replicas, cell.prefer)
     has_both = (secret or cell.secret) and (password or cell.requirepass_file)
     check_reachable(replicas, cell.insecure or bool(has_both))
     if cell.cluster and cell.redirect == "standalone":
@@ -388,7 +395,7 @@ def parse_replica(row: Any, number: int, base: Path, lenient: bool = False, list
             found = parse_listen(listen, announced.port, "[cell] listen", with_ports=False)
         if found:
             listening[role] = found
-    return ReplicaConfig(id=number, name=entry.name, data=data, listen=listening, standing=VOTER, **addresses)
+    return ReplicaConfig(id=number, name=entry.name, data=data, listen=listening, witness=entry.witness, **addresses)
 
 
 def parse_listen(text: str, port: int, where: str, *, with_ports: bool) -> tuple[Address, ...]:
@@ -424,6 +431,16 @@ def check_distinct(replicas: tuple[ReplicaConfig, ...]) -> None:
         if value in seen:
             raise ConfigError(f"{place} is the same as {seen[value]}: {value}")
         seen[value] = place
+
+
+def check_witnesses(replicas: tuple[ReplicaConfig, ...], prefer: str | None) -> None:
+    names = [replica.name for replica in replicas if replica.witness]
+    if 2 * len(names) > len(replicas):
+        raise ConfigError(
+            f"witnesses must be fewer than a majority, since each majority needs a replica with the keys: at most "
+            f"{len(replicas) // 2} of {len(replicas)} can be one, not {' and '.join(names)}")
+    if prefer in names:
+        raise ConfigError(f"[cell] prefer: {prefer} is a witness, which never leads")
 
 
 def check_reachable(replicas: tuple[ReplicaConfig, ...], insecure: bool) -> None:

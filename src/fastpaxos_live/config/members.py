@@ -1,6 +1,6 @@
 """A configuration with the members of the log, which win over those of the file."""
 
-from collections.abc import Iterable
+from collections.abc import Collection, Iterable
 from dataclasses import replace
 
 from ..peers.seats import Seat
@@ -10,10 +10,16 @@ from .environment import NO_FILE
 from .settings import ROLES
 
 
-def with_seats(config: CellConfig, seats: Iterable[Seat], *, is_managed: bool = True) -> CellConfig:
-    """Return the configuration with these members in place of its own."""
+def with_seats(
+    config: CellConfig, seats: Iterable[Seat], *, is_managed: bool = True, witnesses: Collection[str] | None = None
+) -> CellConfig:
+    """Return the configuration with these members in place of its own, and with the `witnesses` of these names."""
     written = {replica.name: replica for replica in config.replicas}
     replicas = filter(None, (_seated(seat, written.get(seat.name)) for seat in seats))
+    if witnesses is not None:
+        return replace(
+            config, replicas=tuple(replace(each, witness=each.name in witnesses) for each in replicas),
+            is_managed=is_managed)
     return replace(config, replicas=tuple(replicas), is_managed=is_managed)
 
 
@@ -30,4 +36,4 @@ def _seated(seat: Seat, written: ReplicaConfig | None) -> ReplicaConfig | None:
         role: tuple(Address(host, ports[role].get(port, port)) for host, port in places)
         for role, places in written.listen.items()
     }
-    return ReplicaConfig(seat.id, seat.name, client, peer, admin, written.data, listen, seat.standing)
+    return ReplicaConfig(seat.id, seat.name, client, peer, admin, written.data, listen, seat.standing, written.witness)

@@ -436,6 +436,9 @@ class ReplicaTable(Struct, frozen=True):
         description="The `host[:port]` on which the replica listens for the other replicas.")] = None
     listen_admin: Annotated[str | None, Meta(
         description="The `host[:port]` on which the replica listens for HTTP requests.")] = None
+    witness: Annotated[bool, Meta(
+        description="The replica votes and keeps the usual files, but loads no keys, and never leads. "
+        "[Witnesses](../operate/members.md#witnesses) must be fewer than a majority.")] = False
 
 
 TABLES: dict[str, type[Struct]] = {

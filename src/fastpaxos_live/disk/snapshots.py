@@ -16,9 +16,9 @@ from typing import NamedTuple, Protocol
 
 from xxhash import xxh64, xxh64_intdigest
 
-from ..codec.chunks import entries_of, records_of, state_decode, state_encode
+from ..codec.chunks import entries_of, entry_encode, records_of, state_decode, state_encode
 from ..codec.frames import members_are_sound, value_level
-from ..codec.times import OFFSET_KEY, offset_decode, shifted, shifted_chunk
+from ..codec.times import LAG_KEY, OFFSET_KEY, offset_decode, shifted, shifted_chunk
 from ..spec.formats import (
     CHUNK_BYTES,
     ENTRIES_VERSION,
@@ -58,6 +58,7 @@ _VERSIONS = {
 OF_DATABASES = frozenset((SECTION_STATE, SECTION_ENTRIES))
 OF_PROGRAM = frozenset((SECTION_DATA,))
 _OF_ANY = OF_DATABASES | OF_PROGRAM
+_OF_WITNESS = b"users", OFFSET_KEY, LAG_KEY  # the entries that it loads, all from the database of the users
 
 
 class BadSnapshot(Exception):
@@ -109,6 +110,10 @@ class Stores(Protocol):
     def feed_snapshot(self, section: int, version: int, database: int, count: int, chunk: bytes) -> bool: ...
 
     def fits_snapshot(self, instance: int, history: int) -> bool: ...
+
+    def is_witness(self) -> bool: ...
+
+    def leads_to(self, instance: int, history: int) -> bool | None: ...
 
 
 def drop_snapshots(
@@ -266,10 +271,8 @@ class SnapshotWriter:
         assert self._file is not None
         self._file.close()
         self._file = None
-        sync_log(self._directory)  # without the log that leads to the snapshot, no start could use it
-        self._directory.rename(self._name + UNFINISHED, self._name)
+        give_name(self._directory, self.instance, UNFINISHED)
         self._unfinished = False
-        self._directory.sync()
         drop_snapshots(self._directory, KEPT, pinned, remove)
         return self.size
 
@@ -283,6 +286,13 @@ class SnapshotWriter:
             self._unfinished = False
             with suppress(OSError):
                 remove_unfinished(self._directory, self._name + UNFINISHED, remove)
+
+
+def give_name(directory: Directory, instance: int, suffix: str) -> None:
+    """Let starts use a snapshot that is durable, and so far has this suffix."""
+    sync_log(directory)  # without the log that leads to the snapshot, no start could use it
+    directory.rename(snapshot_name(instance) + suffix, snapshot_name(instance))
+    directory.sync()
 
 
 def sync_log(directory: Directory) -> None:
@@ -319,12 +329,12 @@ def _is_intact(file: Readable, head: bytes, at: int, length: int, cell_id: int) 
 
 
 def read_chunk(file: Readable, at: int, number: int, cell_id: int, *, skims: bool = False) -> Chunk:
-    # `skims`: a long payload is only checked, and returned empty.
+    # `skims`: a long payload of keys is only checked, and returned empty.
     head = file.pread(CHUNK_BYTES, at)
     if len(head) < CHUNK_BYTES:
         raise BadSnapshot(f"it ends at byte {at + len(head)}, in chunk {number}", at + len(head))
     _, length, section, version, database, found, count = _CHUNK.unpack(head)
-    if skims and _SHORT_BYTES < length <= _PAYLOAD_BYTES_MAX:
+    if skims and database != USERS_AT and _SHORT_BYTES < length <= _PAYLOAD_BYTES_MAX:
         payload, is_intact = b"", _is_intact(file, head, at + CHUNK_BYTES, length, cell_id)
     else:
         payload = file.pread(min(length, _PAYLOAD_BYTES_MAX), at + CHUNK_BYTES)
@@ -563,7 +573,11 @@ def load_file(replica: Stores, file: Readable, cell_id: int, step: Callable[[], 
     handle = handle_in(file, cell_id)
     replica.load_snapshot(handle.instance, handle.time_ms, handle.epoch, handle.opened)
     _check_keys(file, handle.keys)
-    for chunk in _with_state(read_chunks(file, cell_id, handle, OF_DATABASES), handle.keys):
+    chunks = _with_state(read_chunks(file, cell_id, handle, OF_DATABASES, skims=replica.is_witness()), handle.keys)
+    if replica.is_witness():
+        replica.leads_to(handle.instance, handle.history)  # so that the replay keeps that hash
+        chunks = map(_without_keys, chunks)
+    for chunk in chunks:
         if chunk.section == SECTION_STATE and _keys_in(chunk.payload) > handle.keys:
             raise BadSnapshot("its databases have more keys than it says")
         if not replica.feed_snapshot(chunk.section, chunk.version, chunk.database, chunk.records, chunk.payload):
@@ -572,6 +586,18 @@ def load_file(replica: Stores, file: Readable, cell_id: int, step: Callable[[], 
     if not replica.feed_snapshot(SECTION_END, 1, 0, 0, b""):
         raise BadSnapshot("the pieces of a collection lack their key")
     return handle
+
+
+def _without_keys(chunk: Chunk) -> Chunk:
+    # A cluster's map or an import's position would never be updated at a witness, and could freeze its clock's offset.
+    try:
+        if chunk.section == SECTION_STATE:
+            return chunk._replace(payload=state_encode(state_decode(chunk.payload)[0], []))
+        entries = entries_of(chunk.payload, chunk.records, chunk.version) if chunk.database == USERS_AT else ()
+        kept = [entry_encode(*entry) for entry in entries if entry.key in _OF_WITNESS]
+    except ValueError as error:
+        raise BadSnapshot(str(error)) from None
+    return chunk._replace(version=ENTRIES_VERSION, database=USERS_AT, records=len(kept), payload=b"".join(kept))
 
 
 def _check_keys(file: Readable, keys: int) -> None:

@@ -44,6 +44,12 @@ class LevelUnsupported(Fatal):
     exit_code = STAY_DOWN
 
 
+class NoWitness(Fatal):
+    """The cell can't have this replica as a witness."""
+
+    exit_code = STAY_DOWN
+
+
 class Removed(Fatal):
     """This replica is no member of its cell any more. It leaves its files alone."""
 

@@ -56,6 +56,22 @@ class Rest(Struct, frozen=True):
     is_over: bool
 
 
+class Saved(Struct, frozen=True):
+    """What a witness must know of a full replica's snapshots (copies.py)."""
+
+    instance: Count  # of the newest one; 0: there is none
+    next_bytes: Count  # a bound for the size of a new one
+    is_busy: bool  # one is under way
+    failures: Count  # of this process
+
+
+class Wanted(Struct, frozen=True):
+    """A witness's request for a snapshot."""
+
+    peer: Id
+    instance: Count  # the least that it must have
+
+
 class Facts(Struct, frozen=True, omit_defaults=True):
     """One replica's own account."""
 
@@ -97,6 +113,8 @@ class Facts(Struct, frozen=True, omit_defaults=True):
     held_rate: Count = 0  # bytes a second to each follower, if long entries often hold this master up (link_speed.py)
     faster: Ids = ()  # the peers that this follower reaches much faster than that
     wants_echo: bool = False  # these facts end a probe
+    saved: Saved | None = None  # only in a cell with a witness
+    wanted: Wanted | None = None
 
     @property
     def is_fit(self) -> bool:
@@ -112,7 +130,7 @@ class Facts(Struct, frozen=True, omit_defaults=True):
         """Return the part whose change the peers should know of at once."""
         return replace(
             self, sync_us=0, wall_ms=0, clock_ms=0, store_bytes_max=min(self.store_bytes_max, 1),
-            held_rate=min(self.held_rate, 1))
+            held_rate=min(self.held_rate, 1), saved=self.saved and replace(self.saved, next_bytes=0))
 
 
 encode_facts = msgspec.msgpack.Encoder().encode

@@ -37,7 +37,8 @@ class MemoryFaults:
         context.fail(MemoryCorrupt(text) if again else StateDiverged(text, data_dir.directory.path))
 
     def _is_alone(self) -> bool:
-        return self._context.replica.status()["quorum"] == 1  # also after a recovery, until another replica votes
+        # That is also so after a recovery, until another replica votes. No peer has the state of a witness.
+        return self._context.replica.status()["quorum"] == 1 or self._context.replica.is_witness()
 
     def _is_confirmed(self) -> bool:
         checks = self._context.replica.checks()

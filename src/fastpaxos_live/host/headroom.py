@@ -22,8 +22,15 @@ _HEADS_SHARE = 1024  # the heads of chunks, and of the pieces that these begin w
 class Headroom:
     """Watches the free space of one replica's disk."""
 
-    def __init__(self, context: Context, written: Callable[[], int], keep_free: Callable[[int], None]) -> None:
-        """`written` returns the bytes of the snapshot under way. `keep_free` is that of the edge."""
+    def __init__(
+        self, context: Context, written: Callable[[], int], keep_free: Callable[[int], None],
+        copy_bytes: Callable[[], int] | None = None,
+    ) -> None:
+        """`written` returns the bytes of the snapshot under way. `keep_free` is that of the edge.
+
+        At a witness, `copy_bytes` stands for `snapshot_bytes`.
+        """
+        self._copy_bytes = copy_bytes
         self._context = context
         self._replica = context.replica
         self._storage = context.storage
@@ -48,6 +55,8 @@ class Headroom:
 
     def snapshot_bytes(self) -> int:
         """Return an upper bound for the size of a snapshot."""
+        if self._copy_bytes is not None:
+            return self._copy_bytes()
         stored = self._replica.memory()["stored"]
         return stored + stored // _HEADS_SHARE + self._context.limits.snapshot_state_bytes
 

@@ -20,7 +20,7 @@ from ..spec.limits import OUTAGE_BYTES_MAX
 from .context import Context
 from .crash import CrashRecord
 from .dismissal import Dismissal
-from .facts import REFUSED_MAX, TEXT_MAX, Facts, Refused, Reign, Site, decode_facts, encode_facts
+from .facts import REFUSED_MAX, TEXT_MAX, Facts, Refused, Reign, Saved, Site, Wanted, decode_facts, encode_facts
 from .link_speed import LinkSpeed
 from .peer_clock import PeerClock
 from .sickness import Sickness
@@ -79,6 +79,8 @@ class Health:
         self.store_bytes_max = 0
         self.has_sentinels = False
         self.login = 0
+        self.wanted: Wanted | None = None
+        self.saved: Callable[[], Saved | None] = lambda: None
         self.on_master_login: Callable[[int], None] = lambda login: None  # gets that field of the master, or 0
         self._starvation, self.timekeeper = Starvation(context.limits), Timekeeper(context)
         self._sickness, self._link_speed = Sickness(context), LinkSpeed(context)
@@ -115,6 +117,10 @@ class Health:
     def peer_facts(self) -> dict[int, Facts]:
         """Return the fresh facts of the peers."""
         return self._fresh(self._replica.status(), self._context.runtime.boot_us()) if self._contacts else {}
+
+    def witnesses(self) -> frozenset[int]:
+        """Return the members that are known to be witnesses."""
+        return self._context.roster.witness_ids
 
     def is_sick(self, id: int) -> bool:
         """Return whether a peer would make a bad master."""
@@ -221,7 +227,7 @@ class Health:
             store_bytes_max=self.store_bytes_max, has_sentinels=self.has_sentinels, rests=self._sickness.rests(),
             login=self.login, blocked=self.blocked, lost_files=self.lost_files, is_moved=self.is_moved,
             partners=partners, partners_s=partners_s, held_rate=self._link_speed.held_rate,
-            faster=self._link_speed.faster())
+            faster=self._link_speed.faster(), saved=self.saved() if self.witnesses() else None, wanted=self.wanted)
 
     def _refused(self) -> tuple[Refused, ...]:
         # Any host may knock at the port. Only one with the secret, or at a member's address, says anything of the cell.
@@ -278,7 +284,7 @@ class Health:
         ahead_ms = facts.clock_ms + status["clock_offset_ms"] - facts.wall_ms if status["serving"] else None
         evidence = coarse(Evidence(
             dict(seats), facts, peers, self._started_ms, tuple(self.awaited()),
-            ahead_ms if facts.clock_ms else None))
+            ahead_ms if facts.clock_ms else None, self.witnesses()))
         if self._verdict is None or self._verdict[0] != evidence:
             self._verdict = evidence, assess(evidence)
         return self._verdict[1]

@@ -10,8 +10,9 @@ A `Host` is one process run. Its driver owns the sockets, the replica's turns an
 After a verdict whose exit code is AGAIN, the driver may stop the host and go on with a new one in the same process.
 """
 
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Collection, Sequence
 from contextlib import suppress
+from dataclasses import replace
 from functools import partial
 from typing import Any, Protocol, cast
 
@@ -29,6 +30,7 @@ from ..spec.formats import AUDIENCE, CLIENT_CONTROL, FACTS, SNAPSHOT_TURN
 from ..spec.levels import LEVEL_MAX
 from .bare_healing import BareHealer, BareWatch
 from .context import Context
+from .copies import Copies
 from .crash import CrashRecord
 from .exits import Fatal, LevelUnsupported, MustRebuild, Outnumbered
 from .faults import MemoryFaults
@@ -50,6 +52,7 @@ from .snapshot_files import SnapshotFiles
 from .snapshots import Snapshots, Turns
 from .throttle import CatchUpThrottle
 from .transfers import Transfers
+from .witness import watch_witness
 
 
 class Application(Cure, Protocol):
@@ -69,14 +72,17 @@ class Host:
         self, runtime: Runtime, limits: HostLimits, directory: Directory, identity: Identity, *, new: bool,
         replicas: int, fsync: str, segment_bytes: int, level_max: int = LEVEL_MAX, reuse: bool = True,
         seats: Sequence[Seat] = (), known: Membership | None = None, begins_with_all: bool = False,
+        witnesses: Collection[str] = (),
     ) -> None:
         """Lock the directory; see `open_data_dir` for `new` and `reuse`. Raises one of `disk.startup.REFUSALS`.
 
         `seats` are the `replicas` members of the configuration. A replica that joins has got `known` from the cell.
         With a lower `level_max` the host acts as an older program. `begins_with_all`: `new` may be set at every start.
+        `witnesses` are names, perhaps with that of this replica.
         """
         self.runtime = runtime
-        self.limits = limits
+        self._witnesses, self.is_witness = witnesses, identity.replica in witnesses
+        self.limits = replace(limits, undo_s=0) if self.is_witness else limits
         self.verdict: Fatal | None = None  # the first reason to end, also one during a stop
         self.on_audience: Callable[[int, Part], None] = lambda peer, part: None  # a driver with pushes sets it
         self.on_client_control: Callable[[int, Part], None] = lambda peer, part: None  # one with connections sets it
@@ -124,6 +130,8 @@ class Host:
             own = Config(
                 incarnation=incarnation, silence_us=meta.lease_us, disk_id=meta.disk_id,
                 segment_bytes=meta.segment_bytes, level_max=self._level_max, level_stored=meta.level, founding=founding)
+            if self.is_witness:
+                own["witness"] = True
             if self._known is not None:  # the configuration has no say any more
                 own["replica"], own["replicas"] = meta.replica_id, self._founders
                 own["texts"] = own["clients"] = [""] * self._founders
@@ -146,7 +154,8 @@ class Host:
         self._on_end = on_end
         replica = cast(ReplicaDriver, started.replica)
         roster = self.roster = Roster(
-            replica, data_dir, self._configured, self._known, runtime.now, self._former, runtime.wall_ms)
+            replica, data_dir, self._configured, self._known, runtime.now, self._former, runtime.wall_ms,
+            self._witnesses)
         context = self.context = Context(
             runtime, self.limits, replica, data_dir, started.storage, roster.peers, touch, self.fail)
         context.roster = roster
@@ -188,8 +197,10 @@ class Host:
 
     def store(self, saving: Saving, keep_free: Callable[[int], None]) -> Application:
         """Return the application for a replica of the key-value store. `keep_free` is that of the edge."""
-        headroom = Headroom(self.context, self.files.written, keep_free)
-        return Snapshots(self.context, self.files, self._turns, saving, headroom)
+        parts = self.context, self.files, self._turns, saving
+        if self.is_witness:
+            return Copies(*parts, keep_free=keep_free, health=self.health, transfers=self.transfers)
+        return Snapshots(*parts, Headroom(self.context, self.files.written, keep_free), self.health)
 
     def run_as_sole_founder(self, is_still: Callable[[], bool]) -> None:
         """Keep the cell from growing while `is_still`, which may read files, says so (`founding.py`)."""
@@ -225,6 +236,8 @@ class Host:
         context.replica.start(runtime.boot_us(), runtime.wall_ms())
         self._crash.begin()
         self._recording.append(context.spawn(self._crash.run))
+        if self.is_witness:
+            context.spawn(watch_witness, context)
 
     def _start_healing(self, application: Application) -> None:
         context, health, limits = self.context, self.health, self.limits

@@ -20,6 +20,7 @@ from .context import Context
 from .founding import reread_founding
 from .handover import HandOverFailed, hand_over
 from .runtime import sleep
+from .witness import are_majority
 
 FIT_COMMITS = 3  # for a replica to store what was committed when the request came
 CHANGE_COMMITS = 12  # for the entries in flight, and the entries and promises of a change
@@ -156,11 +157,15 @@ def _check_addresses(members: Sequence[Member]) -> None:
 
 
 def check_majorities(
-    present: Sequence[Member], wanted: Sequence[Member], unfit: Mapping[int, str], request: Request
+    present: Sequence[Member], wanted: Sequence[Member], unfit: Mapping[int, str], request: Request,
+    witnesses: Collection[int] = (),
 ) -> None:
     """Raise Refused unless the cell serves during and after a change. `unfit` says by id why a replica is not fit."""
     old, new = voters_of(present), voters_of(wanted)
     names = {member.replica: name_of(member) for member in wanted}
+    if new != old and are_majority(witnesses, new):
+        listed = " and ".join(names[id] for id in sorted(new) if id in witnesses)
+        raise Refused(f"witnesses must be fewer than a majority, and of {len(new)} voters that would be {listed}")
 
     def shortfall(voters: Collection[int], reasons: Mapping[int, str]) -> str:
         lacking, quorum = sorted(id for id in voters if id in reasons), len(voters) // 2 + 1
@@ -187,8 +192,8 @@ def check_majorities(
 async def change(context: Context, request: Request) -> Outcome:
     """Carry out a request at the master, and return once a majority of the new voters has answered. Raises Refused.
 
-    A master that is to leave hands over instead, and raises NotYet. If no other voter stays, it first promotes the new
-    ones: that takes two entries.
+    A master that is to leave hands over instead, and raises NotYet. If no other full voter stays, it first promotes the
+    new ones: that takes two entries.
     """
     own = context.data_dir.meta.replica_id
     if request.promote:
@@ -246,12 +251,12 @@ async def _prepare(context: Context, request: Request) -> tuple[list[Member], li
             and (reason := why_unfit(peers[each.replica], each.standing == VOTER, since_us, committed))
         }  # fmt: skip
         try:
-            check_majorities(present, wanted, unfit, request)
+            check_majorities(present, wanted, unfit, request, context.roster.witness_ids)
         except Refused:
             if is_last:
                 raise
         else:
-            staying = voters_of(present) & voters_of(wanted)
+            staying = voters_of(present) & voters_of(wanted) - context.roster.witness_ids
             if own in staying or not staying:
                 return present, wanted, 0
             if (fit := staying - unfit.keys()) or is_last:

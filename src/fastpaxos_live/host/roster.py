@@ -40,7 +40,7 @@ from ..spec.formats import REMOVED, RETURNING, VOTER
 
 _SEAT_LOST = "lost state: the cell has changed its members, and names another disk for this replica"
 _FORMER_MAX = 64  # addresses that a directory remembers
-_WITNESS_S = 15.0  # a refused peer calls again well within this time, so a majority is one of replicas that run
+_DISSENT_S = 15.0  # a refused peer calls again well within this time, so a majority is one of replicas that run
 _ABSENT_S = 2.0  # a member that runs has connected by then
 _OF_RESTORES = Dispute.RESTORED, Dispute.NOT_RESTORED, Dispute.OTHER_BACKUP
 
@@ -57,9 +57,10 @@ class Follows(Protocol):
     def incarnation(self) -> int: ...
     def durable_position(self) -> int: ...
     def appended_position(self) -> int: ...
+    def meet_witness(self, peer: int, is_witness: bool) -> None: ...
 
 
-class _Witness(NamedTuple):
+class _Dissenter(NamedTuple):
     # A voting peer of another lineage.
     lineage: Lineage
     disk_id: int
@@ -151,10 +152,11 @@ class Roster:
     def __init__(
         self, log: Follows, data_dir: DataDir, configured: Iterable[Seat], known: Membership | None,
         now: Callable[[], float], former: Iterable[str] = (), wall_ms: Callable[[], int] = lambda: 0,
+        witnesses: Iterable[str] = (),
     ) -> None:
         """Begin after the replay of the log, with what an earlier process or a peer knew.
 
-        `former` are the peer addresses that members have left.
+        `former` are the peer addresses that members have left. `witnesses` are the names that are configured as such.
         """
         self.known = known  # None: the cell is not managed, as far as this replica knows
         self.configured = {seat.id: seat for seat in configured}
@@ -166,9 +168,12 @@ class Roster:
         self.successor: Seat | None = None  # the seat of this replica's name, if another machine has it now
         self.former = list(former)  # the latest last
         self.refusals = Refusals(now)
+        # By name: when the process began (wall clock); 0: only the configuration says so. The log doesn't record them.
+        self.witnesses = {name: max(1, wall_ms()) * (name == data_dir.meta.replica) for name in witnesses}
+        self.witness_ids: frozenset[int] = frozenset()  # of those that are reachable, or this replica
         self._founding = 0  # by the own log
-        self._witnesses: dict[str, _Witness] = {}  # by name, since a configuration may have other ids than the log
-        self._rivals: dict[str, _Witness] = {}  # likewise
+        self._dissenters: dict[str, _Dissenter] = {}  # by name, since a configuration may have other ids than the log
+        self._rivals: dict[str, _Dissenter] = {}  # likewise
         self._early_peers: dict[int, int] = {}  # the epochs of those that connected before the own log had one
         self._parted: frozenset[int] = frozenset()  # those of them that have turned out to be of another restore
         self._has_given_way = False
@@ -234,6 +239,14 @@ class Roster:
         if epoch and not self.restored_epoch():
             self._early_peers[peer] = epoch
 
+    def meet_witness(self, name: str, since_ms: int) -> None:
+        """Note since when a peer whose connection was accepted runs as a witness; 0: it is a full replica."""
+        if since_ms:
+            self.witnesses[name] = since_ms
+        elif self.witnesses.pop(name, None) is None:
+            return
+        self._publish()
+
     def _part_from_other_restores(self) -> None:
         if own := self.restored_epoch():
             self._parted = frozenset(id for id, its in self._early_peers.items() if not are_of_one_restore(own, its))
@@ -270,11 +283,11 @@ class Roster:
         """
         # An empty disk has the lineage of whichever peer it met first, and would count that peer twice.
         now = self._now()
-        self._witnesses = {name: each for name, each in self._witnesses.items() if now < each.at + _WITNESS_S}
-        before = self._witnesses.pop(hello.name, None)
+        self._dissenters = {name: each for name, each in self._dissenters.items() if now < each.at + _DISSENT_S}
+        before = self._dissenters.pop(hello.name, None)
         counts_from = self._doubt_caller(hello, before) if kind in _OF_RESTORES and not is_found else 0.0
         if hello.incarnation and hello.begun and kind is not None:
-            self._witnesses[hello.name] = _Witness(hello.past.lineage, hello.disk_id, now, counts_from)
+            self._dissenters[hello.name] = _Dissenter(hello.past.lineage, hello.disk_id, now, counts_from)
         if kind not in LOST or not hello.begun:
             return False
         # The time of a generation may be ahead of the clock. So the dispute can't tell whether a founding came later.
@@ -296,7 +309,7 @@ class Roster:
             return True  # a cell of one asks nobody when it begins
         return self._is_shown(hello.past.lineage, theirs, by_disk=True)
 
-    def _doubt_caller(self, hello: Hello, before: _Witness | None) -> float:
+    def _doubt_caller(self, hello: Hello, before: _Dissenter | None) -> float:
         # Returns from when it counts. It may be a restored copy, so first the member of its name must stay away.
         seat = next((seat for seat in self.seats.values() if seat.name == hello.name), None)
         if seat is None:
@@ -311,9 +324,9 @@ class Roster:
         The recovered side needs a majority of the voters for that, and the other side half of them.
         """
         now, seats = self._now(), self.seats.values()
-        self._rivals = {name: each for name, each in self._rivals.items() if now < each.at + _WITNESS_S}
+        self._rivals = {name: each for name, each in self._rivals.items() if now < each.at + _DISSENT_S}
         if rival.incarnation and rival.begun:
-            self._rivals[rival.name] = _Witness(rival.past.lineage, rival.disk_id, now)
+            self._rivals[rival.name] = _Dissenter(rival.past.lineage, rival.disk_id, now)
         names = {name for name, each in self._rivals.items() if each.lineage.is_like(rival.past.lineage)}
         if kind is Dispute.RECOVERED:
             return _has_majority(seats, lambda seat: seat.name in names)
@@ -324,9 +337,9 @@ class Roster:
 
     def _is_shown(self, lineage: Lineage, seats: Iterable[Seat], *, by_disk: bool = False) -> bool:
         def shows(seat: Seat) -> bool:
-            if (witness := self._witnesses.get(seat.name)) is None or witness.at < witness.counts_from:
+            if (its := self._dissenters.get(seat.name)) is None or its.at < its.counts_from:
                 return False
-            return witness.lineage.is_like(lineage) and (not by_disk or seat.disk_id in (0, witness.disk_id))
+            return its.lineage.is_like(lineage) and (not by_disk or seat.disk_id in (0, its.disk_id))
 
         return _has_majority(seats, shows)
 
@@ -449,7 +462,11 @@ class Roster:
             self.former = [*dict.fromkeys(left)][-_FORMER_MAX:]
         self.peers[:] = [id for id in self.reachable if id != self._own]
         self._data_dir.alone = not self.peers
-        if self._published != (state := (self.reachable, self.known, self.is_dismissed, self._parted)):
+        witnesses = frozenset(id for id, seat in self.reachable.items() if seat.name in self.witnesses)
+        for id in witnesses ^ self.witness_ids:
+            self._log.meet_witness(id, id in witnesses)
+        self.witness_ids = witnesses
+        if self._published != (state := (self.reachable, self.known, self.is_dismissed, self._parted, witnesses)):
             self._published = state
             for on_change in self._subscribers:
                 on_change()

@@ -46,7 +46,8 @@ class Sickness:
         limits, now, reason = self._context.limits, self._context.now(), _reason(own, peers)
         rests = [rest for facts in peers.values() for rest in facts.rests if rest.reason == reason]
         is_resting = any(not rest.is_over for rest in rests)
-        if not reason or is_resting or not (successor := _successor(own, peers, is_fast=reason == SLOW_LINK)):
+        witnesses, is_fast = self._context.roster.witness_ids, reason == SLOW_LINK
+        if not reason or is_resting or not (successor := _successor(own, peers, witnesses, is_fast=is_fast)):
             self._due_at = None
         elif self._due_at is None:
             if now > self._tried_at + 2 * limits.sick_s_max:
@@ -63,7 +64,7 @@ class Sickness:
 
     async def leave(self, own: Facts, peers: Mapping[int, Facts]) -> None:
         """Make one attempt now, for a log that is lost. If that fails, `look` goes on trying."""
-        if successor := _successor(own, peers):
+        if successor := _successor(own, peers, self._context.roster.witness_ids):
             await self._give_way(successor, DISK_LOST, self._attempts, timeout_s=0)
 
     async def _give_way(
@@ -105,12 +106,12 @@ def _reason(own: Facts, peers: Mapping[int, Facts]) -> str:
     return slowness(own, peers) or (SLOW_LINK if fast_successors(own, peers) else "")
 
 
-def _successor(own: Facts, peers: Mapping[int, Facts], *, is_fast: bool = False) -> int:
-    # Returns a voter that would have a fit majority without this master, or 0. `is_fast`: and faster links.
+def _successor(own: Facts, peers: Mapping[int, Facts], witnesses: frozenset[int], *, is_fast: bool = False) -> int:
+    # Returns a full voter that would have a fit majority without this master, or 0. `is_fast`: and faster links.
     if own.reign is None or own.is_stopping:
         return 0
     voters = own.reign.voters
     fit = {id for id in own.fit if id in voters and id not in own.reign.lagging and not peers[id].is_rebuilding}
     reached = {id: fit & {id, *peers[id].hears} - lossy_peers(peers[id], peers) for id in fit}
     able = fit & {*fast_successors(own, peers)} if is_fast else fit
-    return min((id for id in able if len(reached[id]) > len(voters) // 2), default=0)
+    return min((id for id in able - witnesses if len(reached[id]) > len(voters) // 2), default=0)

@@ -20,10 +20,11 @@ from ..disk.compaction import (
     retained,
     retention_start,
 )
+from ..disk.files import ARRIVING
 from ..disk.names import ASIDE, snapshot_name, snapshots
 from ..disk.removal import remove_replaced, remove_undo_files
 from ..disk.scrub import Damaged
-from ..disk.snapshots import KEPT, BadSnapshot, Handle, SnapshotWriter, drop_snapshots
+from ..disk.snapshots import KEPT, BadSnapshot, Handle, SnapshotWriter, drop_snapshots, give_name
 from .context import Context
 from .exits import reason_of
 from .limits import HostLimits
@@ -152,6 +153,21 @@ class SnapshotFiles:
             await self._end(writer)
             raise
         await self._end(writer)
+
+    async def adopt(self, handle: Handle, size: int) -> None:
+        """Keep a peer's snapshot of an applied instance, which has arrived. Raises OSError and BadSnapshot."""
+        context, deadline = self._context, self._context.now() + self._limits.log_wait_s
+        while not self._leads_to(handle.instance) or (fits := self._replica.leads_to(*handle[:2])) is None:
+            if context.now() >= deadline:
+                raise BadSnapshot("the log that leads to it can't be written, or read")
+            context.touch()
+            await sleep(self._limits.poll_s)
+        if not fits:
+            raise BadSnapshot("it comes from another log")
+        directory, pinned = self._data_dir.directory, self._pinned()
+        await self.run(give_name, directory, handle.instance, ARRIVING)
+        self.size, self._spared = size, pinned
+        await self.run(drop_snapshots, directory, KEPT, pinned | await self._retained(), self._undo.keep)
 
     async def _end(self, writer: SnapshotWriter) -> None:
         self.size, self._writer = writer.size, None
@@ -289,7 +305,7 @@ class SnapshotFiles:
             return self._data_dir.compact(begins)
 
         if await self.run(record):
-            self._replica.forget_log(begins.instance, begins.position)
+            self._replica.forget_log(begins.instance, begins.position, begins.history)
             await self.run(self._context.storage.drop_before, begins.position, remove)
 
     async def drop_damaged(self, damage: Damaged) -> bool:

@@ -14,11 +14,13 @@ from typing import TypeVar
 from ..disk.names import snapshot_name, snapshots
 from ..disk.scrub import Damaged, Lost
 from ..disk.snapshots import KEPT, BadSnapshot, Handle, SnapshotWriter, read_handle
-from ..interfaces import Status
+from ..interfaces import Checks, Status
 from ..spec.formats import SNAPSHOT_GIVEN_UP, SNAPSHOT_MORE, SNAPSHOT_TURN
 from .context import Context
 from .exits import reason_of
+from .facts import Saved
 from .headroom import Headroom
+from .health import Health
 from .runtime import Event, Timer, sleep
 from .saving import CANCELLED, Saving
 from .snapshot_files import SnapshotFiles, is_outdated
@@ -101,11 +103,14 @@ class Snapshots:
     * The log has grown by `snapshot_log_bytes`, or caused as much work; or the data has shrunk a lot.
     * Something has changed, and the last snapshot began `snapshot_period_s` ago.
     * The log is about to fill the disk.
+    * A witness asks for one.
 
     One that can wait does so while a peer writes one, but only until twice as much log or time has passed.
     """
 
-    def __init__(self, context: Context, files: SnapshotFiles, turns: Turns, saving: Saving, headroom: Headroom):
+    def __init__(
+        self, context: Context, files: SnapshotFiles, turns: Turns, saving: Saving, headroom: Headroom, health: Health
+    ) -> None:
         self._context = context
         self._replica = context.replica
         self._limits = context.limits
@@ -113,6 +118,8 @@ class Snapshots:
         self._turns = turns
         self._saving = saving
         self._headroom = headroom
+        self._health, health.saved = health, self._saved
+        self._is_ordered = False  # a witness waits for the snapshot under way
         self._woken = Event()
         self._cure: _Cure | None = None  # that the healer waits for
         self._curing: Damaged | None = None  # that the snapshot under way replaces
@@ -220,10 +227,23 @@ class Snapshots:
             and self._context.now() >= self._failed_at + self._limits.retry_s
             and is_outdated(self._limits, max(self._sizes), self._headroom.snapshot_bytes()))
 
+    def _saved(self) -> Saved | None:
+        saving = self._saving
+        failures = saving.begun - saving.taken - (saving.began is not None)
+        return Saved(saving.instance, self._headroom.snapshot_bytes(), saving.busy, failures)
+
+    def _is_wanted(self) -> bool:
+        # Whether a witness asks for a snapshot that this replica can take.
+        own, newest, delivered = self._context.data_dir.meta.replica_id, self._saving.instance, self._replica.delivered()
+        orders = (facts.wanted for facts in self._health.peer_facts().values()) if self._health.witnesses() else ()
+        return any(each is not None and each.peer == own and newest < each.instance <= delivered for each in orders)
+
     def _is_due(self, times: int = 1) -> bool:
         # Whether one can't wait, or the usual log or time has passed that many times.
         log_bytes, period_s = self._limits.snapshot_log_bytes, self._limits.snapshot_period_s
         if self._saving.asked or self._is_filling_up() or (times == 1 and self._has_shrunk()):
+            return True
+        if self._context.now() >= self._failed_at + self._limits.full_retry_s and self._is_wanted():
             return True
         if log_bytes > 0 and self._cost() >= self._since + times * max(log_bytes, SIZES * self._sizes[0]):
             return True
@@ -264,8 +284,7 @@ class Snapshots:
         self._due_at = began + self._limits.snapshot_period_s
         self._saving.begin(self._replica.counts()["changes"])
         try:
-            with self._turns.held():
-                instance = await self._escalate()
+            instance = await self._make()
         except (OSError, MemoryError, RuntimeError, BadSnapshot, GivenUp) as error:
             self._failed_bytes, self._saving.is_disk_error = size, isinstance(error, OSError)
             self._note_failure(reason_of(error))
@@ -291,6 +310,11 @@ class Snapshots:
         self._since, self._failed_at = self._cost(), self._context.now()
         self._due_at = min(self._due_at, self._failed_at + self._limits.retry_s)
         self._saving.end(0, reason)
+
+    async def _make(self) -> int:
+        # Returns the snapshot's instance.
+        with self._turns.held():
+            return await self._escalate()
 
     async def _escalate(self) -> int:
         # Makes attempts under growing pressure, and returns the snapshot's instance.
@@ -341,6 +365,7 @@ class Snapshots:
     async def _watch(self) -> None:
         # Entries also change while the snapshot waits for the disk, which may hang.
         while True:
+            self._is_ordered = self._is_wanted()
             await sleep(self._limits.poll_s)
             self._update_pressure()
 
@@ -353,7 +378,7 @@ class Snapshots:
         files.is_disk_full = status["disk_full"]
         self._was_full |= files.is_disk_full
         is_lost = isinstance(self._curing if self._cure is None else self._cure.damage, Lost)  # perhaps at all replicas
-        files.urged = max(ATTEMPTS[self._attempt], memory, replay, space, URGENT * is_lost)
+        files.urged = max(ATTEMPTS[self._attempt], memory, replay, space, URGENT * (is_lost or self._is_ordered))
         if memory > 1 and self._attempt + 1 < len(ATTEMPTS):
             self._is_overloaded = True
             self._replica.end_snapshot()
@@ -401,6 +426,8 @@ class Snapshots:
                 return  # a sole voter, as after a recovery, has no peer to wait for
             if self._saving.cancelled:
                 raise GivenUp(CANCELLED)
+            if self._is_witnessed(checks, is_late=self._context.now() >= deadline):
+                return
             if self._context.now() >= deadline:
                 if (self._was_full or self._curing is not None) and not checks["doubted"]:
                     state = "full" if self._was_full else "damaged"
@@ -409,3 +436,13 @@ class Snapshots:
                     return
                 raise GivenUp("no peer confirmed the state")
             await sleep(self._limits.poll_s)
+
+    def _is_witnessed(self, checks: Checks, *, is_late: bool) -> bool:
+        # With a witness, a cell goes on while no other store can confirm anything, and it must compact meanwhile. A doubt
+        # lapses when its peer leaves, so only a later match clears this replica.
+        status, witnesses = self._replica.status(), self._health.witnesses()
+        if witnesses.isdisjoint(status["linked"]) or checks["differed_us"] > checks["same_us"] or checks["doubted"]:
+            return False
+        has_peer = not witnesses.issuperset({*status["linked"]} - {self._context.data_dir.meta.replica_id})
+        is_old = self._context.runtime.boot_us() >= checks["same_us"] + self._limits.confirm_s * 1e6
+        return is_late or is_old and not has_peer

@@ -53,6 +53,7 @@ class Evidence(NamedTuple):
     started_ms: int = 0  # the wall clock when this process began
     awaited: Collection[int] = ()  # its disk is empty, and it refuses its peers until it has heard from these
     time_ahead_ms: int | None = None  # at the master: how far the cell's time is ahead of its wall clock
+    witnesses: Collection[int] = ()
 
 
 class Cause(NamedTuple):
@@ -90,7 +91,7 @@ def coarse(evidence: Evidence) -> Evidence:
     sync_us = own.sync_us if _has_slow_disk(own) else 0
     return evidence._replace(
         own=replace(own, wall_ms=own.wall_ms - own.wall_ms % 1000, clock_ms=0, sync_us=sync_us,
-                    held_rate=min(own.held_rate, 1)),
+                    held_rate=min(own.held_rate, 1), saved=None),
         time_ahead_ms=ahead_ms and round(ahead_ms, -2))
 
 
@@ -98,18 +99,21 @@ def _has_slow_disk(facts: Facts) -> bool:
     return LEASE_SYNCS * facts.sync_us > facts.lease_us > 0
 
 
-def survived(units: Collection[Collection[int]], cut: Collection[Link], quorum: int) -> int:
+def survived(
+    units: Collection[Collection[int]], cut: Collection[Link], quorum: int, witnesses: Collection[int] = ()
+) -> int:
     """Return how many of these groups of sound voters may fail, whichever they are; 0 also if too few are left now.
 
-    The others must have one among them that reaches a majority: it can be elected, and commit. Its followers need not
+    The others must have a full replica that reaches a majority: it can be elected, and commit. Its followers need not
     reach each other. `cut` are the pairs that can't.
     """
     everyone = {id for unit in units for id in unit}
 
     def can_elect(left: set[int]) -> bool:
+        full = left.difference(witnesses)
         if len(left) < quorum or not cut:
-            return len(left) >= quorum
-        return any(sum((min(one, other), max(one, other)) not in cut for other in left) >= quorum for one in left)
+            return len(left) >= quorum and bool(full)
+        return any(sum((min(one, other), max(one, other)) not in cut for other in left) >= quorum for one in full)
 
     for count in range(1, len(units) + 1):
         if not all(can_elect(everyone.difference(*failed)) for failed in combinations(units, count)):
@@ -184,8 +188,9 @@ class _Judge:
         cut = {link for link in combinations(sorted(sound), 2) if self._is_cut(*link)}
         quorum = len(reign.voters) // 2 + 1
         hosts = {id: self.facts[id].site.host if id in self.facts else "" for id in sound}
-        of_hosts = survived(_groups(hosts), cut, quorum) if all(hosts.values()) else None
-        return survived([[id] for id in sound], cut, quorum), of_hosts
+        witnesses = self.evidence.witnesses
+        of_hosts = survived(_groups(hosts), cut, quorum, witnesses) if all(hosts.values()) else None
+        return survived([[id] for id in sound], cut, quorum, witnesses), of_hosts
 
     # --- what takes away a voter or a link
     def _is_present(self, id: int) -> bool:

@@ -1,10 +1,13 @@
 """Transfers of snapshots (PML 5.5): to peers that need entries which all logs have compacted, and to this replica.
 
-A peer's snapshot takes effect at the next start. So the process ends when the snapshot is complete.
+A peer's snapshot takes effect at the next start. So the process ends when the snapshot is complete. Only a
+witness also takes snapshots of instances that it has applied, as its own (copies.py).
 """
 
 from collections import deque
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
+from dataclasses import dataclass, field
 from math import inf
 from typing import NamedTuple, TypeVar
 
@@ -37,6 +40,24 @@ class Progress(NamedTuple):
     silent_s: int  # since the last part; -1: none has come
 
 
+@dataclass(slots=True)
+class Copy:
+    """A snapshot that a witness fetches."""
+
+    source: int
+    heard_at: float  # of the last part
+    handle: Handle | None = None  # once all of it is durable and checked
+    error: Exception | None = None
+    ended: Event = field(default_factory=Event)
+    released: Event = field(default_factory=Event)  # its file has got its name, or may go
+
+    async def wait(self, timeout_s: float) -> None:
+        """Wait until it has arrived, for at most that long. Raises why it has not."""
+        await self.ended.wait(timeout_s)
+        if self.error is not None:
+            raise self.error
+
+
 class Pins:
     """Snapshots that stay, with the log after them, because peers are fetching them.
 
@@ -51,12 +72,16 @@ class Pins:
     def __bool__(self) -> bool:
         return bool(self._pins)
 
-    def renew(self, now_s: float, position: int, instance: int, size: int) -> None:
-        """Note a request for a part of the snapshot with this instance, which has `size` bytes."""
+    def renew(self, now_s: float, position: int, instance: int, size: int, *, is_brief: bool = False) -> None:
+        """Note a request for a part of the snapshot with this instance, which has `size` bytes.
+
+        `is_brief`: it comes from a witness, which fetches each snapshot, and hardly needs it after the last part.
+        """
         self._expire(now_s)
         first = self._pins.get(instance)
         limit = position + self._limits.pin_growth_bytes + GROWTH * size if first is None else first.until_position
-        self._pins[instance] = _Pin(now_s + self._limits.pin_s, limit)
+        until_s = now_s + (2 * self._limits.answer_s if is_brief else self._limits.pin_s)
+        self._pins[instance] = _Pin(max(until_s, first.until_s if first else 0), limit)
 
     def extend(self, now_s: float) -> None:
         """Note that a peer catches up from the log: after its snapshot, that may take longer than a pin lasts."""
@@ -90,6 +115,7 @@ class Transfers:
         self._reads_ahead = 0  # of the log, at the last check of the pins
         self._sent: dict[int, int] = {}  # by peer: the last snapshot whose end it was sent
         self._is_installed = False  # the run ends for that snapshot, and needs no other
+        self._copy: Copy | None = None
         self._tasks: list[Task] = []
 
     def start(self) -> None:
@@ -115,9 +141,25 @@ class Transfers:
         arrived = self.receiver.offset
         return Progress(max(self.receiver.size, arrived), arrived, silent_s)
 
-    def pin(self, instance: int, size: int) -> None:
-        """Keep a snapshot that is being read for `pin_s` more."""
-        self._pins.renew(self._context.now(), log_end(self._replica), instance, size)
+    def pin(self, instance: int, size: int, peer: int = 0) -> None:
+        """Keep a snapshot that is being read for a while."""
+        is_brief = peer in self._context.roster.witness_ids
+        self._pins.renew(self._context.now(), log_end(self._replica), instance, size, is_brief=is_brief)
+
+    @contextmanager
+    def copying(self, source: int) -> Iterator[Copy]:
+        """Fetch a peer's newest snapshot. If the log has not come that far by then, it is installed instead."""
+        copy = self._copy = Copy(source, self._context.now())
+        try:
+            yield copy
+        finally:
+            self._copy = None
+            copy.released.set()
+
+    def is_stalled(self) -> bool:
+        """Return whether the copy under way has got no part for long."""
+        is_late = self._copy is not None and self._context.now() > self._copy.heard_at + 2 * self._limits.transfer_retry_s
+        return is_late and not self._arrived
 
     def on_frame(self, peer: int, type: int, part: Part) -> None:
         """Take a peer's request for a part, or a part."""
@@ -139,7 +181,7 @@ class Transfers:
         except (OSError, RuntimeError):
             return  # the peer asks again
         if part.instance:
-            self.pin(part.instance, part.size)
+            self.pin(part.instance, part.size, peer)
             if part.offset + len(part.data) >= part.size and self._sent.get(peer) != part.instance:
                 self._sent[peer] = part.instance
                 self._context.log.info("snapshot sent", peer=peer, instance=part.instance, size=part.size)
@@ -173,12 +215,14 @@ class Transfers:
 
     def _is_useless(self) -> bool:
         # Has the log caught up after all? If no peer answers, as after a loss of power, it has not.
+        if self._copy is not None:
+            return False
         if self._replica.delivered() >= self.receiver.instance:
             return True
         return self.is_disk_full and self._context.now() > self._asked_at + self._limits.transfer_retry_s
 
     def _ask(self, *, answered: bool = False) -> None:
-        if sources := self._replica.lacks():
+        if sources := self._replica.lacks() or self._copy and [self._copy.source]:
             receiver, now = self.receiver, self._context.now()
             self._asked_at = now
             wanted = receiver.ask(sources)
@@ -212,10 +256,15 @@ class Transfers:
                 await self._install(peer, taken)
             elif taken:
                 self._log_progress(peer)
+                if self._copy is not None:
+                    self._copy.heard_at = context.now()
                 await sleep(context.now() - began)  # take at most half of the disk's time
                 self._ask(answered=True)
         except (OSError, RuntimeError, BadSnapshot) as error:
             context.log.warning("a snapshot did not arrive", source=peer, reason=reason_of(error))
+            if self._copy is not None:
+                self._copy.error = error
+                self._copy.ended.set()
             if isinstance(error, OSError):  # the disk can't take it, and each attempt costs all replicas
                 self._asked_at = context.now() + self._limits.transfer_retry_s
             await self._run(self.receiver.discard)
@@ -231,7 +280,11 @@ class Transfers:
     async def _install(self, peer: int, handle: Handle) -> None:
         context, replica = self._context, self._replica
         if handle.instance <= replica.delivered():
-            await self._run(self.receiver.discard)  # the log has caught up after all
+            if (copy := self._copy) is not None:
+                copy.handle = handle
+                copy.ended.set()
+                await copy.released.wait()
+            await self._run(self.receiver.discard)  # the log has caught up after all, or the copy has got its name
             return
         begins, votes = beginning_after(replica, handle), replica.incarnation() > 0
         try:

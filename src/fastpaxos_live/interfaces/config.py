@@ -53,6 +53,8 @@ class Config(TypedDict, total=False):
     long_frame_bytes: int  # the unit by which frames earn time (absent: LONG_FRAME_BYTES)
     login: int  # of the default user with the replica's `requirepass` (absent: LOGIN_ANONYMOUS, no password)
     interpreter: dict[str, Any]  # arguments for that of scripts (absent: none, and it is deterministic)
+    witness: bool  # it never leads, keeps no keys, and refuses requests about data (absent: False)
+    places_max: int  # in place of PLACES_MAX
     founding: int  # of the cell, if this replica proposes its first members entry (absent: 0)
     level_max: int  # the highest level that the replica supports; less than LEVEL_MAX acts as an older program
     # The level that its directory has recorded. Absent: the driver ignores `level_wanted`, and a new cell stays at 1.

@@ -250,9 +250,19 @@ class LogInterface(Protocol):
     def note_unlinked(self, is_unlinked: bool) -> None:
         """While the log's open file is lost and no other can be made, refuse entries as on a full disk."""
 
-    def forget_log(self, instance: int, position: int) -> None:
+    def is_witness(self) -> bool:
+        """Return `Config.witness`."""
+
+    def leads_to(self, instance: int, history: int) -> bool | None:
+        """Return whether this was the log hash when that instance was applied. A witness keeps that hash from now on.
+
+        None: a witness reads it from its log; a turn must follow, and then another call.
+        """
+
+    def forget_log(self, instance: int, position: int, history: int = 0) -> None:
         """Note that the log is compacted up to the position that `needs_from` has returned for this instance.
 
+        A witness needs `history`, the log hash up to there.
         Raises ValueError if the log has not applied that much, or is compacted further.
         """
 
@@ -304,6 +314,9 @@ class LogInterface(Protocol):
 
     def meet_level(self, peer: int, level_max: int) -> None:
         """Note the highest level of a peer's program, after each handshake. `feed_peer` refuses one that is too low."""
+
+    def meet_witness(self, peer: int, is_witness: bool) -> None:
+        """Note whether a peer is a witness, after each handshake. Only the speed of elections and checks depends on it."""
 
     def raise_level(self) -> list[int]:
         """Begin to raise the cell to the highest level of this program, and return [].

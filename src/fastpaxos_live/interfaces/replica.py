@@ -140,6 +140,7 @@ class Checks(TypedDict):
     compared: int  # heartbeats of a master that had the same state
     doubted: int  # the states diverge after this instance, and no majority has decided; 0: they don't
     same_us: int  # when another replica last had the same state as this one, by the clock of `turn`; 0: none had yet
+    differed_us: int  # when one last had another state; 0: none had
 
 
 class Complaint(NamedTuple):

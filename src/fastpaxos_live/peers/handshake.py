@@ -71,6 +71,7 @@ ROLL_CALL = "roll_call"  # in a HELLO: its sender only asks who runs which relea
 _MAC_BYTES = 32
 _LEVEL_END = 1 << 16
 _APPLIED = "members_applied"
+_WITNESS = "witness"
 _SHORT_BYTES = HEADER_BYTES + 32  # a CHALLENGE or a PROOF
 _TLS_ALERT, _TLS_HANDSHAKE = b"\x15\x03", b"\x16\x03"  # how such records begin
 _NAMES = {CHALLENGE: "CHALLENGE", PROOF: "PROOF", HELLO: "HELLO"}
@@ -96,10 +97,12 @@ class Seating(Protocol):
     is_applied: bool
     is_dismissed: bool
     refusals: Refusals
+    witnesses: dict[str, int]
 
     def poll(self) -> None: ...
     def hear(self, peer: int, theirs: Membership, is_applied: bool) -> None: ...
     def meet(self, peer: int, epoch: int) -> None: ...
+    def meet_witness(self, name: str, since_ms: int) -> None: ...
     def is_member_at(self, id: int, name: str, address: str) -> bool: ...
     def is_outnumbered(self, rival: Hello, kind: Dispute) -> bool: ...
     def is_durably_applied(self) -> bool: ...
@@ -160,6 +163,7 @@ class Hello(NamedTuple):
     level_max: int = 1  # of its program
     members: Membership | None = None  # the newest that it knows, if they were ever changed through the log
     is_applied: bool = False  # its own log has come as far as these, and that is durable
+    witness_since_ms: int = 0  # when its process began, if it is a witness
 
 
 class Handshake:
@@ -297,6 +301,8 @@ def hello_frame(hello: Hello, key: bytes, use: bytes, nonces: bytes) -> bytes:
     said = {"name": hello.name, **hello.settings, **past_lines(hello.past), **membership_lines(hello.members)}
     if hello.is_applied:
         said[_APPLIED] = "1"
+    if hello.witness_since_ms:
+        said[_WITNESS] = str(hello.witness_since_ms)
     said[_level_key(hello.past)] = str(hello.level)
     said |= {"level_needed": str(hello.past.level), "level_max": str(hello.level_max)}
     lines = [f"{name}={value}" for name, value in said.items()]
@@ -336,6 +342,7 @@ def _hello_of(data: bytes, text: str) -> Hello:
         past, members = past_of(settings), membership_of(settings)
         keys = _level_key(past), "level_needed", "level_max"
         level, needed, level_max = (int(settings.pop(key, "1")) for key in keys)
+        witness_since_ms = int(settings.pop(_WITNESS, "0"))
     except ValueError:
         raise Refused("its HELLO is damaged") from None
     if not 1 <= level <= needed <= level_max < _LEVEL_END:
@@ -343,6 +350,7 @@ def _hello_of(data: bytes, text: str) -> Hello:
     return Hello(
         frame.extra, frame.sender, name, frame.incarnation, settings, frame.flags, frame.instance, frame.number,
         frame.commit, frame.sent != 0, past._replace(level=needed), level, level_max, members, is_applied,
+        witness_since_ms,
     )
 
 
@@ -429,6 +437,8 @@ class Greeter:
         hello = Hello(terms.cell_id, self._own, self._name, self._incarnation, lines, members=self._known())
         if self._roster is not None and hello.members is not None:
             hello = hello._replace(is_applied=self._roster.is_durably_applied())
+        if self._roster is not None:
+            hello = hello._replace(witness_since_ms=self._roster.witnesses.get(self._name, 0))
         if self._notes is None:
             return hello
         notes, levels = self._notes, self._levels()
@@ -490,6 +500,7 @@ class Greeter:
             self._notes.log.meet_level(hello.replica, hello.level_max)
         if self._roster is not None:
             self._roster.meet(hello.replica, hello.past.epoch)
+            self._roster.meet_witness(hello.name, hello.witness_since_ms)
         if dialled is None:
             self._counters[hello.replica, hello.disk_id, hello.channel] = hello.counter
 

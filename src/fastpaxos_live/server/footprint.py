@@ -212,5 +212,6 @@ class Footprint:
         if not limits:
             return []
         status = self._replica.status()
-        short = sorted(limits[id] for id in status["heard"] if id in limits)
-        return short[max(0, len(status["heard"]) - status["quorum"]) :]
+        stores = {*status["heard"]} - self._health.witnesses()  # or a witness would outvote the only other store
+        short = sorted(limits[id] for id in stores if id in limits)
+        return short[max(0, len(stores) - status["quorum"]) :]

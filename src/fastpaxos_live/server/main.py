@@ -196,7 +196,8 @@ async def serve(
     host = Host(
         runtime, host_limits, OsDirectory(me.data), Identity(config.id, config.name, me.id, me.name), new=new,
         replicas=len(config.replicas), fsync=str(config.fsync), segment_bytes=limits.segment_bytes,
-        seats=[replica.seat() for replica in config.replicas], known=known, begins_with_all=config.bootstrap == "all")
+        seats=[replica.seat() for replica in config.replicas], known=known, begins_with_all=config.bootstrap == "all",
+        witnesses=[replica.name for replica in config.replicas if replica.witness])
     if new and config.bootstrap != "all" and not host.data_dir.is_new:
         log.warning('--new is safe on every start only with [cell] bootstrap = "all"')
     if restart is not None:
@@ -343,7 +344,8 @@ class Process:
                 certificates=certificates, busy_ms=config.limits.busy_ms)
         except OSError as error:
             raise ServeError(error.strerror or str(error)) from None
-        self.links.use_tokens(self._on_death, self._watcher.set_endpoints)
+        # Only the death of a master is worth a token.
+        self.links.use_tokens(self._on_death, (lambda _: None) if host.is_witness else self._watcher.set_endpoints)
 
         def on_divergence(master: int, instance: int) -> None:
             host.fail(LogDiverged(me.name, service.cell.config.name_of(master), instance, str(me.data)))

@@ -27,6 +27,7 @@ from .request import Request, Scheduler
 from .tools.tools import Tools
 from .transactions import bears_on_data, can_wait_for_exec, note_for, run_early_notes, run_late_notes, when_to_run
 from .users.access import Access
+from .witness import refusal_at_witness
 
 Handler = Callable[[Request], object]
 """Returns the reply as a value of reply.py, or raises CommandError. A handler that may wait is a coroutine function."""
@@ -120,6 +121,7 @@ class Dispatcher:
         denied = None
         if not self._access.is_for_announcements(client, command, args):
             denied = self._access.refusal(client, command, checked_at_once(command, args))
+            denied = denied or refusal_at_witness(self._cell, self._replica, command)
         if denied is None and client.resp == 2 and self._clients.is_subscriber(client):
             denied = subscriber_error(command)
         if denied is not None:

@@ -75,7 +75,7 @@ class Cluster:
     def master(self, status: Status) -> ReplicaConfig:
         """Return the master, or the last one while none is known, since clients want all slots covered."""
         id = status["master"] or status["last_master"]
-        return self.cell.by_id(id) or self.me
+        return self.cell.by_id(id) or (next(iter(self.cell.full_replicas), self.me) if self.me.witness else self.me)
 
     def node_id(self, replica: ReplicaConfig) -> str:
         """Return the replica's node id: 40 hexadecimal digits, the same at every replica and after every restart."""
@@ -83,7 +83,7 @@ class Cluster:
 
     def _ordered(self, status: Status) -> list[ReplicaConfig]:
         master = self.master(status)
-        return [master, *(other for other in self.cell.replicas if other is not master)]
+        return [master, *(other for other in self.cell.full_replicas if other is not master)]
 
     def _shards(self, status: Status) -> list[_Shard]:
         # Returns the shards, with this cell first.

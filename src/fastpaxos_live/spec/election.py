@@ -58,7 +58,7 @@ class Election:
         e.pause = own.acceptor.silent_until + jitter()
 
     def suspect(e: "idle", m: Tick):  # the lease and the election timeout have expired
-        when(own.acceptor.state != "nonvoting", not e.busy(), not stalled(), m.now >= e.due())
+        when(not WITNESS, own.acceptor.state != "nonvoting", not e.busy(), not stalled(), m.now >= e.due())
         e.number = above(max(e.seen, own.acceptor.promised, e.number))
         e.votes, e.partners, e.target, e.free, e.suspected = NOBODY, NOBODY, 0, 0, e.granted()
         e.deadline = m.now + HEARTBEAT_PERIOD + e.backoff

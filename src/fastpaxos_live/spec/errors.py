@@ -6,6 +6,7 @@ from .operations import *
 from .pushes import SUBSCRIBE_ARGUMENTS_MAX, SUBSCRIBE_BYTES_MAX
 
 ERR_INTEGER = b"-ERR value is not an integer or out of range\r\n"
+ERR_WITNESS = b"-ERR this replica is a witness, and has no data: the master is "  # then its address, or "unknown"
 ERR_OVERFLOW = b"-ERR increment or decrement would overflow\r\n"
 ERR_TOO_LONG = refusal("value_size", b"-ERR string exceeds maximum allowed size (proto-max-bulk-len)\r\n")
 ERR_REPLY_HEAD, ERR_REPLY_TAIL = b"-ERR reply too large: at most ", b" bytes of values\r\n"  # around the limit

@@ -26,7 +26,7 @@ class Handover:
         send(OTHERS, Release(m.number, m.commit, me))
 
     def succeed(h: "succeeding", m: Tick):  # by now it has applied all that the master committed
-        when(h.free(m), own.coordinator.state == "idle", own.reign.state == "idle")
+        when(not WITNESS, h.free(m), own.coordinator.state == "idle", own.reign.state == "idle")
         become("idle")
         send(me, Stand(above(max(own.election.seen, own.acceptor.promised))))
 

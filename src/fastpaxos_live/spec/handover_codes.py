@@ -13,7 +13,7 @@ HAND_UNDER_WAY = 4
 
 # --- what keeps a replica from succeeding; the higher, the closer it is
 HAND_NO_VOTER = 5
-"""it is no other voting member"""
+"""it is no other voting member, or a witness"""
 HAND_UNREACHABLE = 6
 """it is not connected, or does not answer"""
 HAND_LAGS = 7

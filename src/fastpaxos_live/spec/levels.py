@@ -97,5 +97,7 @@ LEVEL_RUNS = 8
 """BUSY says whether the request of a long step has run"""
 LEVEL_CONFIRM = 8
 """a master confirms its reads with CONFIRM frames and STREAM_BACKED, and not only with heartbeats"""
+LEVEL_WITNESS = 8
+"""each replica knows which peers are witnesses, and keeps a snapshot that only a witness could have confirmed"""
 LEVEL_BUNDLES = 8
 """the values of an embedded log share entries and may name an epoch, and its members ask the master for barriers"""

@@ -106,6 +106,7 @@ OFFER, EPOCH, VALUE, LOGGED, MEMBERS = spans(5)
 
 # Settings.
 me: setting[Replica]
+WITNESS: setting[Bool]  # this replica has no store, so it never becomes master
 LEASE_GRANT: setting[Time]  # least duration of a lease that this replica grants
 SILENCE: setting[Time]  # longest lease that it may have granted before this start, at least LEASE_GRANT
 LEASE_MASTER: setting[Time]  # duration that the master relies on; shorter than a grant

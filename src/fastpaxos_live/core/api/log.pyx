@@ -33,7 +33,9 @@ cdef int settings_from_config(LogSettings *s, dict config) except -1:
     s.level_max = config.get("level_max", LEVEL_MAX)
     s.level_stored = config.get("level_stored", 0)
     s.founding = config.get("founding", 0)
-    s.sub_leases = config.get("sub_leases", False)
+    s.witness = config.get("witness", False)
+    s.sub_leases = config.get("sub_leases", False) and not s.witness
+    s.places_max = config.get("places_max", PLACES_MAX)
     if not s.level_stored <= s.level_max <= LEVEL_MAX or not s.level_max:
         raise ValueError("level_max must be a level of this program, and level_stored at most that")
     if not (1 <= s.replicas <= REPLICAS_MAX and 1 <= s.replica <= (s.replicas if s.incarnation else REPLICAS_MAX)):
@@ -129,10 +131,16 @@ cdef class LogInterface:
     def note_unlinked(self, bint is_unlinked):
         log_note_unlinked(self.log, is_unlinked)
 
-    def forget_log(self, uint64_t instance, uint64_t position):
+    def forget_log(self, uint64_t instance, uint64_t position, uint64_t history=0):
         if not log_compacted(self.log) <= instance <= log_applied(self.log):
             raise ValueError("the instance must be applied, and not compacted yet")
-        log_compact(self.log, instance, position)
+        log_compact(self.log, instance, position, history)
+
+    def is_witness(self) -> bool:
+        return bool(log_is_witness(self.log))
+
+    def leads_to(self, uint64_t instance, uint64_t history):
+        return bool(log_leads_to(self.log, instance, history)) if log_seek_hash(self.log, instance) else None
 
     def lacks(self) -> list:
         cdef uint32_t peer, peers = log_snapshot_sources(self.log)
@@ -311,6 +319,10 @@ cdef class LogInterface:
     def meet_level(self, uint32_t peer, uint32_t level_max):
         self.check(peer, 0)
         log_meet_level(self.log, peer, level_max)
+
+    def meet_witness(self, uint32_t peer, bint is_witness):
+        self.check(peer, 0)
+        log_meet_witness(self.log, peer, is_witness)
 
     def raise_level(self) -> list:
         cdef uint32_t peer, against

@@ -8,6 +8,7 @@ include "../../generated/messages.pxi"
 include "settings.pyx"    # settings and callbacks
 include "stopwatch.pyx"   # laps for a profiler
 include "disk.pyx"        # write groups
+include "extents.pyx"     # a witness's sparse index
 include "entries.pyx"     # entries by instance; compaction
 include "peer.pyx"        # links and progress of each peer
 include "levels.pyx"      # the level of the cell

@@ -20,8 +20,10 @@ cdef struct CatchUp:       # the side that asks; at most one FETCH is outstandin
     uint32_t missing_skip  # `skip` when the first peer said so
 
 cdef struct Wanted:    # the entries that a read is for
-    uint32_t peer      # that asked
+    uint32_t peer      # that asked; 0: this replica seeks the log hash before them
     uint64_t instance  # the first one wanted
+    bint is_extent     # the read has their whole extent
+    uint64_t hash      # then that of the peer's FETCH
 
 cdef struct FetchServer:  # the side that replies, to any number of peers
     Buf reads             # of Place: not handed to the disk yet
@@ -208,6 +210,8 @@ cdef void catchup_on_fetch(Log *log, uint32_t peer, const Head *h) noexcept nogi
         catchup_send_fetched(log, peer, first, FETCHED_ALL)
     elif first <= log.entries.compacted:
         catchup_send_fetched(log, peer, first, FETCHED_COMPACTED)
+    elif first <= log.entries.unplaced:
+        catchup_read_extent(log, Wanted(peer, first, True, h.extra))
     elif h.extra and entries_hash_at(log, first - 1) != <uint32_t>h.extra:
         catchup_send_fetched(log, peer, first, FETCHED_DIVERGED)
     elif not log_keeps(log, first):
@@ -218,7 +222,28 @@ cdef void catchup_on_fetch(Log *log, uint32_t peer, const Head *h) noexcept nogi
         place = entries_place(log, first)[0]
         available = log.disk.durable_position - place.position
         place.length = <uint32_t>u64_max(place.length, u64_min(available, log.settings.fetch_bytes))
-        catchup_read(log, peer, first, &place)
+        catchup_read(log, Wanted(peer, first, False, 0), &place)
+
+
+cdef void catchup_read_extent(Log *log, Wanted want) noexcept nogil:
+    cdef const Extent *extent = extents_of(log, want.instance)
+    cdef Place place = Place(extent.position, u64_min(extent.end, log.disk.durable_position) - extent.position, 0)
+    if catchup_is_long(log, place.length) and catchup_is_serving(log, &log.peers[want.peer]):
+        paxos_drop(log, DROP_BUSY)
+    else:
+        catchup_read(log, want, &place)
+
+
+cdef bint log_seek_hash(Log *log, uint64_t instance) noexcept nogil:
+    # Keep the log hash up to an instance from now on; return False while it is being read from the log.
+    cdef Entries *entries = &log.entries
+    if instance != entries.sought:
+        entries.sought, entries.sought_hash = instance, 0
+    if entries.sought_hash or not entries.compacted <= instance < entries.unplaced:
+        return True
+    if not log.peers[0].window.reads and buf_size(&log.server.wanted) < SERVED_MAX * sizeof(Wanted):
+        catchup_read_extent(log, Wanted(0, instance + 1, True, 0))
+    return False
 
 
 cdef inline bint catchup_is_long(Log *log, uint64_t length) noexcept nogil:
@@ -248,23 +273,20 @@ cdef bint catchup_advance(Log *log, FetchWindow *window, uint64_t first) noexcep
     return first < window.next or window.reads
 
 
-cdef void catchup_read(Log *log, uint32_t peer, uint64_t first, const Place *place) noexcept nogil:
-    cdef FetchWindow *window = &log.peers[peer].window
-    cdef Wanted want
+cdef void catchup_read(Log *log, Wanted want, const Place *place) noexcept nogil:
+    cdef FetchWindow *window = &log.peers[want.peer].window
     cdef Head h
     debug_expect(
         buf_size(&log.server.wanted) < SERVED_MAX * sizeof(Wanted), b"at most SERVED_MAX reads are outstanding")
-    want.peer = peer
-    want.instance = first
     buf_add(&log.server.reads, place, sizeof(Place))
     buf_add(&log.server.wanted, &want, sizeof(Wanted))
     window.reads += 1
     window.part = place.length
     window.end = place.position + place.length
-    if catchup_is_long(log, place.length):
+    if want.peer and catchup_is_long(log, place.length):
         h = log_head(log, FETCHED, 0)
-        h.instance, h.extra, h.flags = first, place.length, FETCHED_READING
-        log_send(log, peer, 1, &h, NULL, 0)
+        h.instance, h.extra, h.flags = want.instance, place.length, FETCHED_READING
+        log_send(log, want.peer, 1, &h, NULL, 0)
 
 
 cdef inline bint catchup_may_read_ahead(Log *log, Peer *peer) noexcept nogil:
@@ -282,7 +304,7 @@ cdef void catchup_read_ahead(Log *log, uint32_t peer) noexcept nogil:
         place = entries_place(log, window.next)[0]
         place.length = <uint32_t>u64_max(place.length, log.settings.fetch_bytes)
         if place.position < window.until and place.position + place.length <= log.disk.durable_position:
-            catchup_read(log, peer, window.next, &place)
+            catchup_read(log, Wanted(peer, window.next, False, 0), &place)
             log.server.reads_ahead += 1
             return
     window.until = 0
@@ -315,17 +337,17 @@ cdef uint64_t log_read_done(Log *log, uint64_t position, const char *data, size_
     # group is not reported, because no later group proves that it was durable. The next start would truncate it, and
     # lose entries that this replica still has in memory.
     cdef Wanted want
-    cdef FetchWindow *window
     cdef Place *place
-    cdef Head h, out
+    cdef Head h
     cdef uint64_t instance, at
     if not buf_size(&log.server.wanted):
         return 0
     memcpy(&want, log.server.wanted.data + log.server.wanted.start, sizeof(Wanted))
     buf_take(&log.server.wanted, sizeof(Wanted))
     instance = want.instance
-    window = &log.peers[want.peer].window
-    window.reads -= 1
+    log.peers[want.peer].window.reads -= 1
+    if want.is_extent and instance > log.entries.compacted:
+        return catchup_extent_done(log, &want, position, data, size)
     while entries_is_indexed(log, instance):
         place = entries_place(log, instance)
         if place.position < position or place.position + place.length > position + size:
@@ -336,14 +358,52 @@ cdef uint64_t log_read_done(Log *log, uint64_t position, const char *data, size_
             if place.position < log.disk.last_durable:
                 return instance
             break
-        out = log_head(log, LEARN, h.number)
-        out.instance = instance
-        if not log_send(log, want.peer, 1, &out, data + at + HEADER_BYTES, place.length - HEADER_BYTES):
+        if not catchup_teach(log, want.peer, &h, data + at + HEADER_BYTES):
             break
         instance += 1
-    if instance == want.instance:
+    catchup_end_reply(log, &want, instance)
+    return 0
+
+
+cdef uint64_t catchup_extent_done(
+    Log *log, const Wanted *want, uint64_t position, const char *data, size_t size
+) noexcept nogil:
+    cdef const Extent *extent = extents_of(log, want.instance)
+    cdef ExtentReader r = ExtentReader(data, size, position, extent.position - position, extent.first, extent.hash)
+    cdef bint is_whole = position + size >= extent.end
+    cdef uint64_t instance = extent.first
+    cdef uint32_t before = <uint32_t>r.hash
+    cdef Head h
+    cdef const char *value = extents_next(log, extent, &r, &h)
+    while value != NULL:
+        if instance == want.instance and not want.peer:
+            log.entries.sought_hash = HASH_KNOWN | before if log.entries.sought == instance - 1 else 0
+            return 0
+        if instance == want.instance and want.hash and <uint32_t>want.hash != before:
+            catchup_send_fetched(log, want.peer, instance, FETCHED_DIVERGED)
+            return 0
+        if instance >= want.instance and not catchup_teach(log, want.peer, &h, value):
+            is_whole = False
+            break
+        instance, before = r.instance, <uint32_t>r.hash
+        value = extents_next(log, extent, &r, &h)
+    if is_whole and instance <= extent.last and extent.end <= log.disk.last_durable:
+        return instance
+    catchup_end_reply(log, want, u64_max(want.instance, instance))
+    return 0
+
+
+cdef inline bint catchup_teach(Log *log, uint32_t peer, const Head *h, const char *value) noexcept nogil:
+    cdef Head out = log_head(log, LEARN, h.number)
+    out.instance = h.instance
+    return log_send(log, peer, 1, &out, value, h.length - HEADER_BYTES)
+
+
+cdef void catchup_end_reply(Log *log, const Wanted *want, uint64_t after) noexcept nogil:
+    cdef FetchWindow *window = &log.peers[want.peer].window
+    if after == want.instance:
         window.until = 0
     if window.asked and not window.reads:   # the connection is the same, and no later FETCH has reset the window
-        window.next = instance
-    catchup_send_fetched(log, want.peer, instance, FETCHED_ALL)
-    return 0
+        window.next = after
+    if want.peer:
+        catchup_send_fetched(log, want.peer, after, FETCHED_ALL)

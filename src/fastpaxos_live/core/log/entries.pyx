@@ -27,8 +27,11 @@ cdef struct Entries:
     uint64_t applied         # last instance delivered
     uint64_t hash            # the log hash up to `applied`
     uint64_t compacted       # the entries up to this instance are only in snapshots
-    uint32_t compacted_hash  # the log hash up to `compacted`
+    uint64_t unplaced        # the entries up to this one have no Place: they are compacted, or a witness's older ones
+    uint32_t unplaced_hash   # the log hash up to `unplaced`
     Buf index                # of Place, for each applied instance after that
+    uint64_t sought          # the instance of the snapshot that a witness loads or copies
+    uint64_t sought_hash     # HASH_KNOWN and the log hash up to there, once that is below `unplaced`; 0: unknown
     Buf arrived              # the value of the frame that is being handled, if its slot may take the buffer over
 
 
@@ -105,29 +108,52 @@ cdef uint32_t log_in_flight(Log *log, uint64_t *size) noexcept nogil:
 
 
 cdef inline bint entries_is_indexed(Log *log, uint64_t instance) noexcept nogil:
-    return log.entries.compacted < instance <= log.entries.applied
+    return log.entries.unplaced < instance <= log.entries.applied
 
 
 cdef inline Place *entries_place(Log *log, uint64_t instance) noexcept nogil:
-    debug_expect(entries_is_indexed(log, instance), b"the instance must be applied, and not compacted")
-    return <Place *>(log.entries.index.data + log.entries.index.start) + (instance - log.entries.compacted - 1)
+    debug_expect(entries_is_indexed(log, instance), b"the instance must be applied, and have a place")
+    return <Place *>(log.entries.index.data + log.entries.index.start) + (instance - log.entries.unplaced - 1)
 
 
 cdef inline uint32_t entries_hash_at(Log *log, uint64_t instance) noexcept nogil:
-    # Return the log hash up to an indexed instance, or up to the last compacted one.
-    return log.entries.compacted_hash if instance == log.entries.compacted else entries_place(log, instance).hash
+    # Return the log hash up to an indexed instance, or up to the one before all those.
+    return log.entries.unplaced_hash if instance == log.entries.unplaced else entries_place(log, instance).hash
+
+
+cdef void entries_drop_places(Log *log, uint64_t last) noexcept nogil:
+    log.entries.unplaced_hash = entries_hash_at(log, last)
+    buf_take(&log.entries.index, (last - log.entries.unplaced) * sizeof(Place))
+    log.entries.unplaced = last
+
+
+cdef void entries_note_at_witness(Log *log, const LogEntry *e) noexcept nogil:
+    # Add the next entry to the extents, and drop the older half of a full index. An entry without a place counts as
+    # durable.
+    cdef Entries *all = &log.entries
+    cdef uint64_t last = all.unplaced, count = buf_size(&all.index) // sizeof(Place)
+    extents_add(log, e, all.hash)
+    if count < log.settings.places_max:
+        return
+    while last < all.unplaced + count // 2 and log_keeps(log, last + 1):
+        last += 1
+    if all.unplaced <= all.sought < last:
+        all.sought_hash = HASH_KNOWN | entries_hash_at(log, all.sought)
+    entries_drop_places(log, last)
 
 
 cdef bint log_leads_to(Log *log, uint64_t instance, uint64_t hash) noexcept nogil:
-    # Whether this was the log hash when that instance was applied.
-    cdef bint is_known = log.entries.compacted <= instance <= log.entries.applied
-    return is_known and entries_hash_at(log, instance) == <uint32_t>hash
+    # Whether this is known to have been the log hash when that instance was applied.
+    cdef Entries *all = &log.entries
+    if instance < all.unplaced:
+        return all.compacted <= instance == all.sought and all.sought_hash == HASH_KNOWN | <uint32_t>hash
+    return instance <= all.applied and entries_hash_at(log, instance) == <uint32_t>hash
 
 
 cdef bint log_keeps(Log *log, uint64_t instance) noexcept nogil:
     # Whether all entries up to this applied instance are durable, in the log or in a snapshot.
     cdef Place *place
-    if instance <= log.entries.compacted:
+    if instance <= log.entries.unplaced:
         return True
     place = entries_place(log, instance)
     return place.position + place.length <= log.disk.durable_position
@@ -144,7 +170,9 @@ cdef uint64_t log_needs_from(Log *log, uint64_t instance) noexcept nogil:
     cdef LogEntry *e
     while at < u64_min(log.entries.highest, instance + SLOTS):
         at += 1
-        if at <= log.entries.applied:
+        if at <= log.entries.unplaced:
+            position = u64_min(position, extents_of(log, at).position if at > log.entries.compacted else log.disk.first)
+        elif at <= log.entries.applied:
             position = u64_min(position, entries_place(log, at).position)
         else:
             e = &log.entries.slots[at % SLOTS]
@@ -157,12 +185,12 @@ cdef uint64_t log_needs_from(Log *log, uint64_t instance) noexcept nogil:
     return disk_start(&log.disk, position)
 
 
-cdef void log_compact(Log *log, uint64_t instance, uint64_t position) noexcept nogil:
+cdef void log_compact(Log *log, uint64_t instance, uint64_t position, uint64_t hash) noexcept nogil:
     # The log on disk starts at this position now: drop the index up to this instance.
     cdef Buf rest
     expect(log.entries.compacted <= instance <= log.entries.applied, b"only applied entries can be compacted")
-    log.entries.compacted_hash = entries_hash_at(log, instance)
-    buf_take(&log.entries.index, (instance - log.entries.compacted) * sizeof(Place))
+    entries_drop_places(log, u64_max(instance, log.entries.unplaced))
+    extents_compact(log, instance, position, hash)
     log.entries.compacted = instance
     disk_compact(&log.disk, position)
     if log.entries.index.capacity > 4 * buf_size(&log.entries.index) + BATCH_BYTES:

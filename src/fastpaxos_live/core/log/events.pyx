@@ -163,6 +163,8 @@ cdef void paxos_apply_chosen(Log *log) noexcept nogil:
         while log.entries.applied < log.machines.acceptor.chosen:
             log.entries.applied += 1
             e = entries_get(log, log.entries.applied)
+            if log.settings.witness:
+                entries_note_at_witness(log, e)
             place.position = e.position
             place.length = e.length
             value, size = e.value.data + e.value.start, buf_size(&e.value)

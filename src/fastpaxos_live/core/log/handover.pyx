@@ -19,7 +19,7 @@ cdef struct HandOverPause:
     uint32_t to       # the successor; 0: the first that is ready
     uint64_t ask_at   # when to ask again those that have not answered
     uint32_t quiet    # those that have answered, as bits
-    uint32_t able     # those of `quiet` that can be master
+    uint32_t able     # those of `quiet` that can take part in an election, and be master unless they are witnesses
 
 
 cdef inline void handover_tick(Log *log) noexcept nogil:
@@ -128,7 +128,7 @@ cdef uint32_t handover_obstacle(Log *log, uint32_t id) noexcept nogil:
     # Return what keeps this peer from succeeding, or 0.
     cdef Peer *peer = &log.peers[id]
     cdef uint64_t lease_us = log.settings.lease_us
-    if log.members.records[id].standing != VOTER:
+    if not members_full_voters(log) >> id & 1:
         return HAND_NO_VOTER
     if not (peer.links[0].up and peer.links[1].up) or log.now >= peer.voter_heard_at + lease_us:
         return HAND_UNREACHABLE

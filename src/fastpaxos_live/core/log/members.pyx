@@ -27,6 +27,7 @@ cdef struct Members:                      # according to the last members entry 
     uint32_t count                        # of the records in the entry
     uint32_t voters                       # as bits
     uint32_t quorum                       # a majority of them
+    uint32_t witnesses                    # the peers that have said so in a handshake, as bits
     bint managed                          # the log alone decides the members
     uint64_t instance                     # of the entry
     uint64_t founding                     # that it states, or 0
@@ -412,3 +413,20 @@ cdef uint32_t members_own_incarnation(Log *log) noexcept nogil:
     if not member.disk_id:
         return log.members.first_incarnation
     return member.incarnation if member.disk_id == log.settings.disk_id else 0
+
+
+cdef inline bint log_is_witness(Log *log) noexcept nogil:
+    return log.settings.witness
+
+
+cdef inline void log_meet_witness(Log *log, uint32_t id, bint is_witness) noexcept nogil:
+    log.members.witnesses = log.members.witnesses & ~(<uint32_t>1 << id) | <uint32_t>is_witness << id
+
+
+cdef inline uint32_t members_full_voters(Log *log) noexcept nogil:
+    # Return the voters that are not known to be witnesses, as bits.
+    return log.members.voters & ~log.members.witnesses
+
+
+cdef inline uint32_t log_full_voters(Log *log) noexcept nogil:
+    return replicas_count(members_full_voters(log))

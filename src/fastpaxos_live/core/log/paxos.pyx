@@ -39,6 +39,7 @@ cdef struct Log:
     Machines machines               # they make all decisions of the protocol
     LogDisk disk                    # write groups
     Entries entries                 # by instance
+    Buf extents                     # of Extent, at a witness
     Peer peers[REPLICAS_MAX + 1]    # by replica
     uint32_t limited_peers          # how many of them have `free_bytes`
     Levels levels                   # of the cell
@@ -98,6 +99,7 @@ cdef void log_init(Log *log, const LogSettings *settings, const Host *host) noex
     s.resend = settings.lease_us // RESENDS
     s.patience = u64_max(settings.patience_us, settings.lease_us) - settings.lease_us
     s.give_up = 2 * u64_max(settings.patience_us, settings.lease_us)
+    s.witness = settings.witness
     s.slots = SLOTS
     s.slots_for_epoch = SLOTS // 2
     log.disk.seed = settings.cell_id
@@ -128,6 +130,7 @@ cdef void log_free(Log *log) noexcept nogil:
         buf_free(&log.offers[i])
     disk_free(&log.disk)
     buf_free(&log.entries.index)
+    buf_free(&log.extents)
     buf_free(&log.held)
     buf_free(&log.server.reads)
     buf_free(&log.server.wanted)
@@ -455,7 +458,7 @@ cdef void log_propose(Log *log, Buf *value) noexcept nogil:
 # Status, counters and traces.
 cdef inline uint64_t log_memory(const Log *log) noexcept nogil:
     # Return the bytes of memory for entries and their index.
-    return log.entries.size + buf_size(&log.pending.frames) + buf_size(&log.entries.index)
+    return log.entries.size + buf_size(&log.pending.frames) + buf_size(&log.entries.index) + buf_size(&log.extents)
 
 
 cdef inline bint log_is_caught_up(Log *log) noexcept nogil:

@@ -86,7 +86,7 @@ cdef inline uint64_t host_stagger(Machines *s, uint32_t source) noexcept nogil:
     cdef uint64_t step = u64_min(TURN_SYNCS * (<Log *>s.host).disk.promise_us, s.lease_grant // 2)
     cdef uint32_t above = ~<uint32_t>1 << source, below = (<uint32_t>1 << s.me) - 1
     cdef uint32_t between = above & below if source < s.me else above | below   # their turn comes first
-    return replicas_count((<Log *>s.host).members.voters & between) * u64_max(TURN_US_MIN, step)
+    return replicas_count(members_full_voters(<Log *>s.host) & between) * u64_max(TURN_US_MIN, step)
 
 
 cdef inline uint64_t host_grace_period(Machines *s) noexcept nogil:

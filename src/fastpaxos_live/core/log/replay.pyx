@@ -53,9 +53,9 @@ cdef void log_begin(
     # Start from a compacted log whose first group is at `position`; its header has the current promise. `members` is
     # the members entry that holds at `instance`.
     expect(not log.entries.applied and not log.disk.base, b"only an empty log can start from a snapshot")
-    log.entries.compacted = log.entries.applied = log.entries.highest = instance
+    log.entries.compacted = log.entries.unplaced = log.entries.applied = log.entries.highest = instance
     log.entries.hash = hash
-    log.entries.compacted_hash = <uint32_t>hash
+    log.entries.unplaced_hash = <uint32_t>hash
     log.disk.first = log.disk.base = log.disk.durable_position = log.disk.last_durable = position
     replay_record(log, 0, 0, instance)
     members_apply(log, members, size)
@@ -91,9 +91,9 @@ cdef bint log_replay_value(Log *log, const char *value, size_t size) noexcept no
         return False
     memcpy(&v, value, VALUE_BYTES)
     buf_clear(&log.entries.index)
-    log.entries.compacted = log.entries.applied = log.entries.highest = instance
+    log.entries.compacted = log.entries.unplaced = log.entries.applied = log.entries.highest = instance
     log.entries.hash = extend_log_hash(log.entries.hash, v.checksum)
-    log.entries.compacted_hash = <uint32_t>log.entries.hash
+    log.entries.unplaced_hash = <uint32_t>log.entries.hash
     replay_record(log, 0, 0, instance)
     log.host.deliver(log.host.self, instance, value, size)
     if v.kind == MEMBERS:

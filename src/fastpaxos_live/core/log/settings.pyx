@@ -24,6 +24,8 @@ cdef struct LogSettings:
     uint64_t relief_bytes     # of a full log, that only deletions and reads may use
     uint32_t level_max        # the highest level that it supports
     uint32_t level_stored     # that its directory has recorded; 0: the driver records none
+    uint64_t places_max       # in the index of a witness
+    bint witness              # it never leads, and its index is sparse
     bint sub_leases           # it lends and borrows them
 
 cdef struct Host:

@@ -33,7 +33,7 @@ cdef uint64_t timers_wakeup(Log *log) noexcept nogil:
             at = boost_at
     elif s.election.state == ELECTION_ASKING:
         at = s.election.deadline
-    elif s.acceptor.state == ACCEPTOR_NONVOTING:
+    elif s.acceptor.state == ACCEPTOR_NONVOTING or s.witness:
         at = log.now + 2 * log.settings.beat_us
     elif is_stalled:
         at = log.now + log.disk.stall_us   # the write ends before that, or the next check waits as long

@@ -145,12 +145,21 @@ cdef bint replica_route(ReplicaState *replica, Client *c) noexcept nogil:
         return False
     if c.peer and not log_opening(&replica.log):
         return replica_refuse(replica, c, ERR_NOT_DONE[MASTER_CHANGED])
+    if db_unlikely(log_is_witness(&replica.log)):   # marks and pushes need the writes applied here, so it can't forward
+        return replica_refuse_as_witness(replica, c)
     if not client_is_exec(c) and replica_moved(replica, c, moved):   # another replica lacks the queued commands
         return replica_refuse(replica, c, moved)
     master = replica_remote_master(replica, c)
     if master:
         return replica_forward(replica, c, master)
     return replica_wait_for_master(replica, c)
+
+
+cdef bint replica_refuse_as_witness(ReplicaState *replica, Client *c) noexcept nogil:
+    cdef char error[MOVED_BYTES + 64]
+    cdef const char *master = replica.addresses[log_master(&replica.log)]
+    snprintf(error, sizeof(error), b"%s%s\r\n", REPLY_ERR_WITNESS, master if master[0] else <const char *>b"unknown")
+    return replica_refuse(replica, c, error)
 
 
 cdef bint replica_wait_for_master(ReplicaState *replica, Client *c) noexcept nogil:

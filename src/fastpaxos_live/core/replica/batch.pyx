@@ -291,6 +291,8 @@ cdef void replica_deliver(void *self, uint64_t instance, const char *value, size
             replica_apply_with_hooks(replica, value, size, b)
             batch_answered(b, &replica.answers, replica.now, size)
             done = True
+        elif db_unlikely(log_is_witness(&replica.log)):
+            replica_apply_at_witness(replica, value + at, value + size)
         else:
             db_prefetch_begin(&replica.dbs, &ahead, value + at, value + size)
             replica.dbs.publish = messages_take_logged
@@ -323,6 +325,16 @@ cdef void replica_deliver(void *self, uint64_t instance, const char *value, size
         replica.dbs.shared.cluster.has_news = False
         clustering_review(replica)
         pushes_note_cluster(replica)
+
+
+cdef void replica_apply_at_witness(ReplicaState *replica, const char *op, const char *end) noexcept nogil:
+    # A witness needs only the users, the settings beside them, and the offset of the clock in its promises.
+    cdef DbPrefetch ahead
+    while op < end:
+        if db_op_code(op) == OP_CLOCK or db_op_has(op, SETS_TABLE):
+            db_prefetch_begin(&replica.dbs, &ahead, op, op + db_op_size(op))
+            db_run_next(&replica.dbs, &ahead, op, replica.time_ms, 2, NULL)
+        op += db_op_size(op)
 
 
 cdef inline void replica_lap_applied(ReplicaState *replica, uint32_t subject, uint64_t *handled) noexcept nogil:

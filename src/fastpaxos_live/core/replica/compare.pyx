@@ -4,7 +4,7 @@
 # hash of the master's state, and a follower that has applied exactly the same instance compares its own. Its answer to
 # the next heartbeat confirms a match. After a mismatch either may be wrong, and both ask the other replicas for their
 # hashes. A replica that differs from a majority must stop. Without a majority the scrubber speeds up, to find a
-# corrupted entry.
+# corrupted entry. A witness has no state to compare, and does not count.
 
 cdef struct KnownState:
     uint64_t instance  # the last one applied
@@ -58,8 +58,10 @@ cdef uint32_t replica_show_state(void *self) noexcept nogil:
 cdef bint replica_hear_state(void *self, uint32_t master, uint32_t hash) noexcept nogil:
     # Compare with the master's state, which belongs to the last instance applied here. Return whether it is the same.
     cdef ReplicaState *replica = <ReplicaState *>self
-    cdef uint32_t own = compare_state(replica)
     debug_expect(hash != 0, b"a state hash must not be 0")
+    if log_is_witness(&replica.log):
+        return False
+    cdef uint32_t own = compare_state(replica)
     if hash != own:
         compare_diverge(replica, master, hash, log_applied(&replica.log), own)
         return False
@@ -81,7 +83,7 @@ cdef void compare_on_frame(ReplicaState *replica, uint32_t peer, const Head *h) 
     cdef Comparing *c = &replica.comparing
     cdef const KnownState *known = &c.known[h.instance % STATES_COMPARED]
     cdef uint32_t hash = <uint32_t>h.extra, voter = peer if h.incarnation else 0
-    if not h.instance or not hash:
+    if not h.instance or not hash or log_is_witness(&replica.log):
         return
     if h.instance == c.diverged:
         compare_count(replica, voter, hash)
@@ -147,7 +149,8 @@ cdef uint32_t compare_same(const Comparing *c, uint32_t hash) noexcept nogil:
 cdef void compare_count(ReplicaState *replica, uint32_t peer, uint32_t hash) noexcept nogil:
     # Note the state of a replica (0: a non-voting one), and decide if a majority has the same.
     cdef Comparing *c = &replica.comparing
-    cdef uint32_t majority = <uint32_t>u64_max(2, log_quorum(&replica.log))  # a sole voter may be the wrong one itself
+    # A sole voter may be the wrong one itself.
+    cdef uint32_t majority = <uint32_t>u64_max(2, log_full_voters(&replica.log) // 2 + 1)
     cdef uint32_t i
     if log_is_voter(&replica.log, peer):
         c.hashes[peer] = hash

@@ -93,7 +93,9 @@ class Agent:
         """Return this cell, with its master first, or else its last one."""
         status, meta = self._replica.status(), self._context.data_dir.meta
         first = status["master"] or status["last_master"] or meta.replica_id
-        seats = sorted(self._context.roster.seats.values(), key=lambda seat: (seat.id != first, seat.id))
+        roster = self._context.roster
+        full = (seat for id, seat in roster.seats.items() if id not in roster.witness_ids)
+        seats = sorted(full, key=lambda seat: (seat.id != first, seat.id))
         members = tuple(Member(seat.id, seat.name, seat.client, seat.peer, seat.admin) for seat in seats)
         state = self.applied.state()
         repair = state.map.repair if state else 0

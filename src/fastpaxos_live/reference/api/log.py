@@ -64,10 +64,16 @@ class LogInterface:
     def note_unlinked(self, is_unlinked: bool) -> None:
         self.log.note_unlinked(is_unlinked)
 
-    def forget_log(self, instance: int, position: int) -> None:
+    def forget_log(self, instance: int, position: int, history: int = 0) -> None:
         if not self.log.compacted() <= instance <= self.log.applied():
             raise ValueError("the instance must be applied, and not compacted yet")
-        self.log.compact(instance, position)
+        self.log.compact(instance, position, history)
+
+    def is_witness(self) -> bool:
+        return self.log.is_witness()
+
+    def leads_to(self, instance: int, history: int) -> bool | None:
+        return self.log.leads_to(instance, history) if self.log.seek_hash(instance) else None
 
     def lacks(self) -> list[int]:
         return self.log.snapshot_sources()
@@ -193,6 +199,10 @@ class LogInterface:
     def meet_level(self, peer: int, level_max: int) -> None:
         self.log.check(peer, 0)
         self.log.meet_level(peer, level_max)
+
+    def meet_witness(self, peer: int, is_witness: bool) -> None:
+        self.log.check(peer, 0)
+        self.log.meet_witness(peer, is_witness)
 
     def raise_level(self) -> list[int]:
         if not self.log.serving():

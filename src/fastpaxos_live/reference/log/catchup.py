@@ -194,8 +194,10 @@ class CatchUp:
 class Wanted(NamedTuple):
     """The entries that a read is for."""
 
-    peer: int
+    peer: int  # 0: this replica seeks the log hash before them
     instance: int  # the first one
+    is_extent: bool = False  # the read has their whole extent
+    hash: int = 0  # then that of the peer's FETCH
 
 
 @dataclass(slots=True)
@@ -224,6 +226,8 @@ class FetchServer:
             self._send_fetched(id, first)
         elif first <= entries.compacted:
             self._send_fetched(id, first, FETCHED_COMPACTED)
+        elif first <= entries.unplaced:
+            self._read_extent(Wanted(id, first, True, frame.extra))
         elif frame.extra and entries.hash_at(first - 1) != frame.extra & LOW_HALF:
             self._send_fetched(id, first, FETCHED_DIVERGED)
         elif not entries.is_durable(first):
@@ -233,7 +237,26 @@ class FetchServer:
         else:
             position, length, _ = entries.place(first)
             available = self.disk.durable_position - position
-            self._read(id, first, DiskRead(position, max(length, min(available, self.settings.fetch_bytes))))
+            self._read(Wanted(id, first), DiskRead(position, max(length, min(available, self.settings.fetch_bytes))))
+
+    def _read_extent(self, wanted: Wanted) -> None:
+        extent = self.entries.extents.of(wanted.instance)
+        length = min(extent.end, self.disk.durable_position) - extent.position
+        if self._is_long(length) and self._is_serving(self.peers[wanted.peer]):
+            self.dropped[DROP_BUSY] += 1
+        else:
+            self._read(wanted, DiskRead(extent.position, length))
+
+    def seek_hash(self, instance: int) -> bool:
+        """Keep the log hash up to an instance from now on; return False while it is being read from the log."""
+        entries = self.entries
+        if instance != entries.sought:
+            entries.sought, entries.sought_hash = instance, 0
+        if entries.sought_hash or not entries.compacted <= instance < entries.unplaced:
+            return True
+        if not self.peers[0].window.reads and len(self.wanted) < SERVED_MAX:
+            self._read_extent(Wanted(0, instance + 1, True))
+        return False
 
     def _is_long(self, length: int) -> bool:
         return length > max(self.settings.fetch_bytes, self.settings.long_frame_bytes)
@@ -256,13 +279,14 @@ class FetchServer:
             window.until = position + window.size
         return first < window.next or window.reads > 0
 
-    def _read(self, id: int, first: int, read: DiskRead) -> None:
+    def _read(self, wanted: Wanted, read: DiskRead) -> None:
+        id, first, *_ = wanted
         self.reads.append(read)
-        self.wanted.append(Wanted(id, first))
+        self.wanted.append(wanted)
         window = self.peers[id].window
         window.reads += 1
         window.part, window.end = read.length, read.position + read.length
-        if self._is_long(read.length):
+        if id and self._is_long(read.length):
             frame = self.members.frame(FETCHED, instance=first, extra=read.length, flags=FETCHED_READING)
             self.peers[id].links[1].send(frame)
 
@@ -281,7 +305,7 @@ class FetchServer:
             position, length, _ = self.entries.place(window.next)
             length = max(length, self.settings.fetch_bytes)
             if position < window.until and position + length <= self.disk.durable_position:
-                self._read(id, window.next, DiskRead(position, length))
+                self._read(Wanted(id, window.next), DiskRead(position, length))
                 self.reads_ahead += 1
                 return
         window.until = 0
@@ -298,9 +322,11 @@ class FetchServer:
         """
         if not self.wanted:
             return 0
-        id, first = self.wanted.popleft()
-        instance, window = first, self.peers[id].window
-        window.reads -= 1
+        id, first, is_extent, _ = wanted = self.wanted.popleft()
+        self.peers[id].window.reads -= 1
+        if is_extent and first > self.entries.compacted:
+            return self._extent_done(wanted, position, data)
+        instance = first
         while self.entries.is_indexed(instance):
             start, length, _ = self.entries.place(instance)
             at = start - position
@@ -314,13 +340,41 @@ class FetchServer:
                 if start < self.disk.last_durable:
                     return instance
                 break
-            learn = self.members.frame(LEARN, number=frame.number, instance=instance, payload=frame.payload)
-            if not self.peers[id].links[1].send(learn):
+            if not self._teach(id, frame):
                 break
             instance += 1
-        if instance == first:
+        self._end_reply(id, first, instance)
+        return 0
+
+    def _extent_done(self, wanted: Wanted, position: int, data: bytes) -> int:
+        entries, (id, first, _, expected) = self.entries, wanted
+        extent = entries.extents.of(first)
+        instance, is_whole = extent.first, position + len(data) >= extent.end
+        for frame, before in entries.extents.entries_in(extent, position, data):
+            if instance == first and not id:
+                entries.sought_hash = HASH_KNOWN | before & LOW_HALF if entries.sought == first - 1 else 0
+                return 0
+            if instance == first and expected and (expected ^ before) & LOW_HALF:
+                self._send_fetched(id, first, FETCHED_DIVERGED)
+                return 0
+            if instance >= first and not self._teach(id, frame):
+                is_whole = False
+                break
+            instance += 1
+        if is_whole and instance <= extent.last and extent.end <= self.disk.last_durable:
+            return instance
+        self._end_reply(id, first, max(first, instance))
+        return 0
+
+    def _teach(self, id: int, frame: Frame) -> bool:
+        learn = self.members.frame(LEARN, number=frame.number, instance=frame.instance, payload=frame.payload)
+        return self.peers[id].links[1].send(learn)
+
+    def _end_reply(self, id: int, first: int, after: int) -> None:
+        window = self.peers[id].window
+        if after == first:
             window.until = 0
         if window.asked and not window.reads:  # the connection is the same, and no later FETCH has reset the window
-            window.next = instance
-        self._send_fetched(id, instance)
-        return 0
+            window.next = after
+        if id:
+            self._send_fetched(id, after)

@@ -8,9 +8,10 @@ from dataclasses import dataclass, field
 from typing import NamedTuple
 
 from ...codec.frames import extend_log_hash
-from ...spec.formats import HEADER_BYTES
+from ...spec.formats import HASH_KNOWN, HEADER_BYTES
 from ...spec.limits import SLOTS, SLOTS_BYTES_MAX
 from .disk import LogDisk
+from .extents import Extents
 from .machines import Machines, Message
 
 LOW_HALF = 0xFFFFFFFF  # the part of the log hash that the index keeps and replicas compare
@@ -49,14 +50,18 @@ class Entries:
 
     machines: Machines
     disk: LogDisk
+    extents: Extents
     slots: list[Entry | None] = field(default_factory=lambda: [None] * SLOTS)  # by instance modulo SLOTS
     size: int = 0  # of the values in them
     highest: int = 0  # instance in the log, at any number
     applied: int = 0  # last instance delivered
     hash: int = 0  # the log hash up to `applied`
     compacted: int = 0  # the entries up to this instance are only in snapshots
-    compacted_hash: int = 0  # the log hash up to `compacted`
+    unplaced: int = 0  # the entries up to this instance have no Place: they are compacted, or a witness's older ones
+    unplaced_hash: int = 0  # the log hash up to `unplaced`
     index: list[Place] = field(default_factory=list)  # of each applied instance after that
+    sought: int = 0  # the instance of the snapshot that a witness loads or copies
+    sought_hash: int = 0  # HASH_KNOWN and the log hash up to there, once that is below `unplaced`; 0: unknown
 
     def find(self, instance: int) -> Entry | None:
         """Return an entry if it is in memory."""
@@ -92,9 +97,27 @@ class Entries:
 
     def note_applied(self, entry: Entry, checksum: int) -> None:
         """Add the next entry to the index and the log hash."""
+        if self.extents.settings.witness:
+            self.extents.add(entry.instance, entry.number, entry.position, entry.length, self.hash)
+            self._thin_index()
         self.applied = entry.instance
         self.hash = extend_log_hash(self.hash, checksum)
         self.index.append(Place(entry.position, entry.length, self.hash & LOW_HALF))
+
+    def _thin_index(self) -> None:
+        # Drops the older half of a full index. An entry without a place counts as durable.
+        last = self.unplaced
+        if len(self.index) >= self.extents.settings.places_max:
+            while last < self.unplaced + len(self.index) // 2 and self.is_durable(last + 1):
+                last += 1
+        if self.unplaced <= self.sought < last:
+            self.sought_hash = HASH_KNOWN | self.hash_at(self.sought)
+        self._drop_places(last)
+
+    def _drop_places(self, last: int) -> None:
+        self.unplaced_hash = self.hash_at(last)
+        del self.index[: last - self.unplaced]
+        self.unplaced = last
 
     def evict(self) -> None:
         """Drop old applied entries from memory. The last one stays, and others up to SLOTS_BYTES_MAX in all."""
@@ -112,21 +135,28 @@ class Entries:
         return InFlight(len(instances), sum(len(self.get(instance).value) for instance in instances))
 
     def is_indexed(self, instance: int) -> bool:
-        """Return whether an instance is applied, and not compacted."""
-        return self.compacted < instance <= self.applied
+        """Return whether an instance is applied, and has a place."""
+        return self.unplaced < instance <= self.applied
 
     def place(self, instance: int) -> Place:
         """Return where an indexed instance is."""
-        assert self.compacted < instance
-        return self.index[instance - self.compacted - 1]
+        assert self.unplaced < instance
+        return self.index[instance - self.unplaced - 1]
 
     def hash_at(self, instance: int) -> int:
-        """Return the log hash up to an indexed instance, or up to the last compacted one."""
-        return self.compacted_hash if instance == self.compacted else self.place(instance).hash
+        """Return the log hash up to an indexed instance, or up to the one before all those."""
+        return self.unplaced_hash if instance == self.unplaced else self.place(instance).hash
+
+    def leads_to(self, instance: int, hash: int) -> bool:
+        """Return whether this is known to have been the log hash when that instance was applied."""
+        if instance < self.unplaced:
+            is_sought = self.compacted <= instance == self.sought
+            return is_sought and self.sought_hash == HASH_KNOWN | hash & LOW_HALF
+        return instance <= self.applied and self.hash_at(instance) == hash & LOW_HALF
 
     def is_durable(self, instance: int) -> bool:
         """See `interfaces.LogInterface.keeps`."""
-        if instance <= self.compacted:
+        if instance <= self.unplaced:
             return True
         place = self.place(instance)
         return place.position + place.length <= self.disk.durable_position
@@ -140,16 +170,22 @@ class Entries:
         """
         disk = self.disk
         positions = [
-            self.place(at).position if at <= self.applied else self.get(at).position
+            self._position(at)
             for at in range(instance + 1, min(self.highest, instance + SLOTS) + 1)
             if at <= self.applied or self.holds(at)
         ]
         positions += [position for position in (disk.replaced, disk.replacing) if position]
         return disk.start(min([disk.durable_position, *positions]))
 
-    def compact(self, instance: int, position: int) -> None:
+    def _position(self, instance: int) -> int:
+        # Returns that of the instance's last record, or an earlier one.
+        if instance <= self.unplaced:
+            return self.extents.of(instance).position if instance > self.compacted else self.disk.first
+        return self.place(instance).position if instance <= self.applied else self.get(instance).position
+
+    def compact(self, instance: int, position: int, hash: int) -> None:
         """See `interfaces.LogInterface.forget_log`."""
-        self.compacted_hash = self.hash_at(instance)
-        del self.index[: instance - self.compacted]
+        self._drop_places(max(instance, self.unplaced))
+        self.extents.compact(instance, position, hash)
         self.compacted = instance
         self.disk.compact(position)

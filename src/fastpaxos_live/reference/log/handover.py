@@ -46,7 +46,7 @@ class HandOverPause:
     to: int = 0  # the successor; 0: the first that is ready
     ask_at: int = 0  # when to ask again those that have not answered
     quiet: int = 0  # those that have answered, as bits
-    able: int = 0  # those of `quiet` that can be master
+    able: int = 0  # those of `quiet` that can take part in an election, and be master unless they are witnesses
 
     def tick(self) -> None:
         """Begin or end the pause, before the requests of a turn run."""
@@ -127,7 +127,7 @@ class HandOverPause:
     def _obstacle(self, id: int) -> int:
         # Returns what keeps this peer from succeeding, or 0.
         peer, now, lease_us = self.peers[id], self.clock.now, self.settings.lease_us
-        if not self.members.voters >> id & 1:
+        if not (self.members.voters & ~self.members.witnesses) >> id & 1:
             return H.HAND_NO_VOTER
         if not (peer.links[0].up and peer.links[1].up) or now >= peer.voter_heard_at + lease_us:
             return H.HAND_UNREACHABLE

@@ -56,6 +56,7 @@ class Members:
         self.records = [m._replace(out=VOTER) if 0 < m.replica <= self.count else m for m in UNUSED]  # by replica
         self.voters = voters_of(self.records)  # as bits
         self.quorum = settings.replicas // 2 + 1  # a majority of them
+        self.witnesses = 0  # the peers that have said so in a handshake, as bits
         self.managed = False  # the log alone decides the members
         self.instance = 0  # of the entry
         self._founding = 0  # that it states

@@ -13,6 +13,7 @@ gets what it uses, and uses only those before it:
     window      entries in flight                     arrival, replay, timers: the sources of events
     space       free space on all disks               handover    pauses requests for a change of master
     sub_leases  their durations and horizons          serials     what promises say about published messages
+    extents     a witness's sparse index
 """
 
 from collections import deque
@@ -27,6 +28,7 @@ from ...spec.handover_codes import HAND_ABORTED
 from ...spec.levels import LEVEL_RUNS
 from ...spec.limits import (
     BULK_WAITING_BYTES,
+    EXTENT_BYTES,
     LEFT_BY_WRITES,
     MEMBER_TEXT_BYTES_MAX,
     PLACE_BYTES,
@@ -40,8 +42,9 @@ from .catchup import CatchUp, FetchServer
 from .confirmation import Confirmation
 from .disk import disk_of
 from .divergence import Divergence
-from .entries import LOW_HALF, Entries, InFlight
+from .entries import Entries, InFlight
 from .events import Events, EventSource, Step
+from .extents import Extents
 from .handover import HandOverPause
 from .lag import Lag
 from .levels import Levels
@@ -92,7 +95,7 @@ def _machines(s: LogSettings) -> M.Machines:
         None, REPLICAS_MAX, me=s.replica, lease_grant=s.lease_us, silence=max(s.lease_us, s.silence_us),
         lease_master=s.lease_master_us, heartbeat_period=s.beat_us, boost_period=s.boost_us,
         resend=s.lease_us // RESENDS, patience=patience - s.lease_us, give_up=2 * patience, slots=SLOTS,
-        slots_for_epoch=SLOTS // 2, sub_lease=sub_lease, sub_lease_wait=sub_lease_wait)
+        slots_for_epoch=SLOTS // 2, sub_lease=sub_lease, sub_lease_wait=sub_lease_wait, witness=s.witness)
 
 
 def _peers(s: LogSettings, texts: list[str], dropped: list[int]) -> list[Peer]:
@@ -118,7 +121,7 @@ class PaxosLog:
         machines = self.machines = _machines(s)
         acceptor, reign = self.acceptor, self.reign = machines.acceptor, machines.reign
         disk = self.disk = disk_of(config)
-        entries = self.entries = Entries(machines, disk)
+        entries = self.entries = Entries(machines, disk, Extents(s))
         peers = self.peers = _peers(s, config.get("texts", [""] * s.replicas), dropped)  # by replica
         self.progress = Progress(clock, machines, entries, peers)
         self.levels = Levels(s, clock, disk, peers)
@@ -477,8 +480,10 @@ class PaxosLog:
 
     def leads_to(self, instance: int, hash: int) -> bool:
         """Return whether this was the log hash when that instance was applied."""
-        entries = self.entries
-        return entries.compacted <= instance <= entries.applied and entries.hash_at(instance) == hash & LOW_HALF
+        return self.entries.leads_to(instance, hash)
+
+    def seek_hash(self, instance: int) -> bool:
+        return self.server.seek_hash(instance)
 
     def diverged(self) -> interfaces.Divergence:
         return self.divergence.found
@@ -500,6 +505,16 @@ class PaxosLog:
     def is_voter(self, id: int) -> bool:
         """Return whether majorities count this replica."""
         return self.members.records[id].standing == VOTER
+
+    def is_witness(self) -> bool:
+        return self.settings.witness
+
+    def meet_witness(self, id: int, is_witness: bool) -> None:
+        self.members.witnesses = self.members.witnesses & ~(1 << id) | is_witness << id
+
+    def full_voters(self) -> int:
+        """Return how many voters are not known to be witnesses."""
+        return (self.members.voters & ~self.members.witnesses).bit_count()
 
     def ids(self) -> range:
         """Return the ids up to the highest one that was ever seen."""
@@ -741,8 +756,8 @@ class PaxosLog:
     def skip(self, position: int) -> None:
         self.disk.skip(position, self.acceptor.promised)
 
-    def compact(self, instance: int, position: int) -> None:
-        self.entries.compact(instance, position)
+    def compact(self, instance: int, position: int, hash: int) -> None:
+        self.entries.compact(instance, position, hash)
 
     def snapshot_sources(self) -> list[int]:
         return self.catchup.snapshot_sources()
@@ -753,7 +768,8 @@ class PaxosLog:
     # --- inspection
     def memory(self) -> int:
         """Return the bytes of memory for entries and their index."""
-        return self.entries.size + self.pending.size + PLACE_BYTES * len(self.entries.index)
+        index = PLACE_BYTES * len(self.entries.index) + EXTENT_BYTES * len(self.entries.extents.all)
+        return self.entries.size + self.pending.size + index
 
     def is_caught_up(self) -> bool:
         """Return whether this replica is the master, or keeps up with one."""

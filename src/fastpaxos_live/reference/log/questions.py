@@ -95,7 +95,7 @@ class Questions:
         step = max(TURN_US_MIN, min(TURN_SYNCS * self.disk.promise_us, s.lease_us // 2))
         above, below = -2 << source, (1 << s.replica) - 1
         between = above & below if source < s.replica else above | below  # their turn comes first
-        return (self.members.voters & between).bit_count() * step
+        return (self.members.voters & ~self.members.witnesses & between).bit_count() * step
 
     def grace_period(self) -> int:
         lease_us = self.settings.lease_us

@@ -81,8 +81,8 @@ class Replay:
         """See `interfaces.LogInterface.begin_log`."""
         entries, disk = self.entries, self.disk
         assert not entries.applied and not disk.base
-        entries.compacted = entries.applied = entries.highest = instance
-        entries.hash, entries.compacted_hash = hash, hash & LOW_HALF
+        entries.compacted = entries.unplaced = entries.applied = entries.highest = instance
+        entries.hash, entries.unplaced_hash = hash, hash & LOW_HALF
         disk.first = disk.base = disk.durable_position = disk.last_durable = position
         self._record(commit=instance)
         self.members.apply(instance, members)

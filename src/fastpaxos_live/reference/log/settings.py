@@ -5,7 +5,15 @@ from typing import Protocol
 
 from ...codec.frames import Frame
 from ...spec.levels import LEVEL_MAX
-from ...spec.limits import APPLY_WORK_MAX, FETCH_BYTES, GROUP_ALIGN, LONG_FRAME_BYTES, SEGMENT_BYTES, STORING_US
+from ...spec.limits import (
+    APPLY_WORK_MAX,
+    FETCH_BYTES,
+    GROUP_ALIGN,
+    LONG_FRAME_BYTES,
+    PLACES_MAX,
+    SEGMENT_BYTES,
+    STORING_US,
+)
 
 
 @dataclass(frozen=True, slots=True)
@@ -36,6 +44,8 @@ class LogSettings:
     founding: int = 0
     relief_bytes: int = 0
     long_frame_bytes: int = LONG_FRAME_BYTES
+    witness: bool = False
+    places_max: int = PLACES_MAX
 
     def storing_us(self, size: int) -> int:
         """Return how much longer than usual a disk may take to write or read that many bytes."""
@@ -44,7 +54,8 @@ class LogSettings:
     @classmethod
     def of(cls, config: dict) -> LogSettings:
         """Return the log's part of a replica's settings."""
-        return cls(**{field.name: config[field.name] for field in fields(cls) if field.name in config})
+        given = {field.name: config[field.name] for field in fields(cls) if field.name in config}
+        return cls(**given | ({"sub_leases": False} if config.get("witness") else {}))
 
 
 class Host(Protocol):

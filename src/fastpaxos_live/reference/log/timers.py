@@ -52,7 +52,7 @@ class Timers:
                 at = boost_at
         elif m.election.state == M.ELECTION_ASKING:
             at = m.election.deadline
-        elif m.acceptor.state == M.ACCEPTOR_NONVOTING:
+        elif m.acceptor.state == M.ACCEPTOR_NONVOTING or m.witness:
             at = now + 2 * m.heartbeat_period
         elif self.disk.is_stalled(now):
             at = now + self.disk.stall_us  # the write ends before that, or the next check waits as long

@@ -26,6 +26,7 @@ from ...codec.slots import slot
 from ...interfaces import CROWDED, UNTAKEN
 from ...spec import refusals
 from ...spec.errors import (
+    ERR_WITNESS,
     ERR_COST,
     ERR_EXEC_MEMORY,
     ERR_HUGE,
@@ -255,6 +256,9 @@ class Admission:
             return False
         if client.peer and not self.log.opening():
             return self.refuse(client, ERR_NOT_DONE[MASTER_CHANGED])
+        if self.log.is_witness():  # marks and pushes need the writes applied here, so it can't forward
+            master = self.addresses.get(self.log.master()) or "unknown"
+            return self.refuse(client, ERR_WITNESS + master.encode() + b"\r\n")
         if not is_exec(client) and (moved := self.moved(client)):  # another replica lacks the queued commands
             return self.refuse(client, moved)
         if master := self._remote_master(client):

@@ -3,11 +3,11 @@
 from collections.abc import Callable
 
 from ...codec.frames import value_encode, value_header
-from ...codec.ops import op_encode, op_has, op_size
+from ...codec.ops import op_code, op_encode, op_has, op_places, op_size
 from ...spec.formats import EPOCH, FEATURE_VERSIONS, FEATURES, MEMBERS, NOOP, OPERATIONS, VALUE_BYTES
 from ...spec.levels import LEVEL_LAG, LEVEL_PRIMARY_ORDER, LEVEL_RECEIPTS, LEVEL_WATCHES
 from ...spec.limits import FLIGHT_BYTES_MAX, LEFT_BY_WRITES, PACED_BYTES_MAX, SCRIPTS_PACE_US, SHOWN_AHEAD_MS
-from ...spec.operations import CLOCK_LAG, OP_CLOCK, PUBLISHES
+from ...spec.operations import CLOCK_LAG, OP_CLOCK, PUBLISHES, SETS_TABLE
 from ...spec.pushes import MARK_TRACKED
 from ..commands.apply import EPOCH_BYTES, epoch_fields, epoch_serial, reads_expired, run
 from ..commands.bounds import Growth
@@ -164,6 +164,8 @@ class Batches:
             if batch is not None and batch.checksum == header.checksum:
                 self._apply_with_hooks(value, batch)
                 batch = None
+            elif self.log.is_witness():
+                self._apply_at_witness(value)
             else:
                 publish, dbs.publish = dbs.publish, self.replies.messages.take_logged
                 self._applier.apply(value, clock.time_ms)
@@ -175,6 +177,12 @@ class Batches:
             self._fail(batch)
         self._account()
         self.log.note_work(dbs.handled)
+
+    def _apply_at_witness(self, value: bytes) -> None:
+        # A witness needs only the users, the settings beside them, and the offset of the clock in its promises.
+        for at in op_places(value, VALUE_BYTES):
+            if op_code(value, at) == OP_CLOCK or op_has(value[at : at + op_size(value, at)], SETS_TABLE):
+                run(self.dbs, value, at, self.clock.time_ms, 2, None)
 
     def _open_epoch(self, payload: bytes) -> None:
         shared = self.dbs.shared

@@ -4,7 +4,7 @@ Equal logs give equal states, unless a replica's memory is corrupted, or a snaps
 hash of the master's state, and a follower that has applied exactly the same instance compares its own. Its answer to
 the next heartbeat confirms a match. After a mismatch either may be wrong, and both ask the other replicas for their
 hashes. A replica that differs from a majority must stop. Without a majority the scrubber speeds up, to find a corrupted
-entry.
+entry. A witness has no state to compare, and does not count.
 """
 
 from collections import Counter
@@ -73,6 +73,8 @@ class Comparing:
 
     def on_heartbeat(self, master: int, hash: int) -> bool:
         """Compare with the master's state after the last instance applied here; return whether it is the same."""
+        if self.log.is_witness():
+            return False
         own = self._state()
         if hash != own:
             self._diverge(master, hash, self.log.applied(), own)
@@ -92,7 +94,7 @@ class Comparing:
         If this replica has not applied that instance yet, it answers when it has.
         """
         instance, hash = frame.instance, frame.extra & 0xFFFFFFFF
-        if not instance or not hash:
+        if not instance or not hash or self.log.is_witness():
             return
         voter = peer if frame.incarnation else 0
         if instance == self.diverged:
@@ -137,7 +139,7 @@ class Comparing:
         if self.log.is_voter(peer):
             self.hashes[peer] = hash
         replicas = Counter(self.hashes.values())
-        majority = max(2, self.log.status().quorum)  # a sole voter may be the wrong one itself
+        majority = max(2, self.log.full_voters() // 2 + 1)  # a sole voter may be the wrong one itself
         if replicas[self.own] >= majority:
             self.diverged = 0
         elif max(replicas.values(), default=0) >= majority:
@@ -152,6 +154,7 @@ class Comparing:
             "compared": self.equal,
             "doubted": self.diverged,
             "same_us": self.same_at,
+            "differed_us": self.differed_at,
         }
 
     def scrub(self) -> None:

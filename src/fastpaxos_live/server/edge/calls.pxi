@@ -208,9 +208,9 @@ cdef class UsualCalls:
 
     cdef int follow_members(self) except -1:
         self.config = self.cell.config
-        self.is_standalone = self.config.is_standalone
+        self.is_standalone = self.config.is_standalone and not self.cell.me.witness
         self.places = {}
-        for member in self.config.replicas:
+        for member in self.config.full_replicas:
             host, port = member.client
             self.places[member.id] = (
                 b"*3\r\n" + encode(host, 2) + encode(str(port), 2),

@@ -60,8 +60,10 @@ class FailoverCommands:
         # Returns the id of the replica with this client address, as ROLE and INFO show it. Names are not resolved.
         for replica in self._cell.config.replicas:
             if (replica.client.host.lower(), replica.client.port) == (host.strip("[]").lower(), port):
+                if replica.witness:
+                    raise CommandError("ERR FAILOVER target is a witness, which never leads.")
                 return replica.id
-        addresses = [replica.client for replica in self._cell.config.replicas if replica.id != self._cell.me.id]
+        addresses = [replica.client for replica in self._cell.config.full_replicas if replica != self._cell.me]
         others = ", ".join(f"{address.host} {address.port}" for address in addresses)
         raise CommandError(f"ERR {ERRORS[H.HAND_NO_VOTER]}" + (f" There are: {others}" if others else ""))
 

@@ -29,7 +29,7 @@ class ProxyCommands:
         self._hub.history.keep_for(self._hub.outlets.of(request.client.conn, request.client.resp))
         status, config, me = self._replica.status(), self._cell.config, self._cell.me
         epoch = status["epoch"] if self._sentinel.master_in(status) == me else 0
-        members = [word for member in config.replicas for word in (member.name, str(member.client))]
+        members = [word for member in config.full_replicas for word in (member.name, str(member.client))]
         identity = f"{config.id:x}.{self._context.data_dir.meta.generation}"  # a restored copy may list live members
         return [identity, me.name, epoch, int(config.is_standalone), members]
 

@@ -109,7 +109,7 @@ class SentinelCommands:
     def _followers(self, master: ReplicaConfig) -> list[ReplicaConfig]:
         # A standalone follower calls itself a master, and clients refuse a replica whose ROLE says so.
         config = self._cell.config
-        return [] if config.is_standalone else [other for other in config.replicas if other.id != master.id]
+        return [] if config.is_standalone else [other for other in config.full_replicas if other.id != master.id]
 
     def _describe(self, master: ReplicaConfig | None) -> object:
         config = self._cell.config

@@ -62,12 +62,12 @@ class ServerCommands:
         me = self._cell.me
         status = self._replica.status()
         offset = status["instance_applied"]
-        if config.is_standalone:
+        if config.is_standalone and not me.witness:
             return ["master", offset, []]
         if status["role"] == "master":
             followers = [
                 [other.client.host, str(other.client.port), str(min(status["followers"][other.id].durable, offset))]
-                for other in config.replicas
+                for other in config.full_replicas
                 if other.id != me.id and other.id in status["heard"]
             ]
             return ["master", offset, followers]

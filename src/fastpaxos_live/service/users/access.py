@@ -119,7 +119,8 @@ class Access:
         if command.name not in ("subscribe", "psubscribe") or len(args) > 1 + len(SENTINEL_CHANNELS):
             return False
         is_listed = SENTINEL_CHANNELS.issuperset(args[1:])
-        if not is_listed or self._has_rights(client, args) or not self.may_ask_for_master(client):
+        has_messages = self._has_rights(client, args) and not self._cell.me.witness
+        if not is_listed or has_messages or not self.may_ask_for_master(client):
             return False
         has_place = 2 * self._clients.overhearing() < self._settings.number("maxclients")  # the rest is for users
         return has_place or self.grant_of(client) is not None or self._clients.is_overhearing(client)

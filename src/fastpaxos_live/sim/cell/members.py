@@ -72,6 +72,7 @@ class Members:
         """Return the machine that a client tries after this one. While faults happen, that may be a removed one."""
         nodes = self._world.nodes[1:]
         numbers = [node.id for node in nodes if (node.is_installed if self._world.faulty else self.has(node))]
+        numbers = [number for number in numbers if not nodes[number - 1].may_be_witness] or numbers
         return next((each for each in numbers if each > number), numbers[0])
 
     def contact_at(self, client: str) -> int:

@@ -33,6 +33,7 @@ from ...spec.limits import APPLY_WORK_MAX, FETCH_BYTES
 from ..checks import trace as t
 from ..checks.invariants import Violation
 from ..checks.log_mark import check_mark
+from ..checks.witness import check_handed_out, check_kept
 from .client_side import ClientSide
 from .clock import Clock
 from .disk import Died, Disk
@@ -70,8 +71,8 @@ class Node:
         "__dict__", "_client_side", "clock", "_first_index", "_installed_at", "last_promised", "_paused_at",
         "peer_side", "place", "_received", "turns", "watcher", "boots", "damage", "data_dir", "disk",
         "disk_hangs_until", "disk_hung_at", "disk_slow_until", "down_for_good", "drain", "dying", "effort", "events",
-        "founders", "halted", "held_up_us", "host", "id", "is_installed", "kernel", "links", "long_steps", "machine",
-        "memory", "non_voting", "note", "notes", "offline", "paused_until", "peers", "program", "refused",
+        "founders", "halted", "held_up_us", "host", "id", "is_installed", "is_witness", "kernel", "links", "long_steps",
+        "machine", "memory", "non_voting", "note", "notes", "offline", "paused_until", "peers", "program", "refused",
         "replica", "replica_id", "runtime", "saving", "served_at", "service", "serving", "settings", "slow",
         "stalled_until", "started", "starts", "storage", "sure", "system", "when_ended", "world", "writer",
     )  # fmt: skip
@@ -106,6 +107,7 @@ class Node:
         self.damage = ""  # the fault that damaged its disk: it must not start any more
         self.sure = True  # False: it may start in spite of that damage
         self.refused = False  # it refused to start
+        self.is_witness = False  # its newest process is one
         self.non_voting = False  # it was non-voting when it was seen last
         self.clock = Clock(world, world.plan.drift_ppm[like], world.plan.wall_offset_ms[like])
         self.settings = world.plan.settings(like + 1)
@@ -200,6 +202,14 @@ class Node:
         """The name of its replica."""
         return self.machine.seat.name
 
+    @property
+    def may_be_witness(self) -> bool:
+        """Whether the founders' configuration has it as a witness."""
+        return self.name in self._witnesses()
+
+    def _witnesses(self) -> list[str]:
+        return [founder_seat(id).name for id in self.world.plan.witnesses]
+
     def is_member(self) -> bool:
         """Return whether it is a voter or a learner, by the chosen entries."""
         return self.world.members.has(self)
@@ -270,6 +280,8 @@ class Node:
 
     def _change_settings(self) -> None:
         plan = self.world.plan
+        if self.may_be_witness:
+            self.is_witness = Random(f"{self.world.seed} witness {self.id} {self.boots}").random() >= plan.turns
         if plan.changes and self.starts:
             random = Random(f"{self.world.seed} settings {self.id} {self.boots}")
             if random.random() < plan.changes:
@@ -287,7 +299,8 @@ class Node:
         host = self.host = Host(
             runtime, small_limits(plan, self._fetch_bytes()), self.disk, self.identity, new=self.program.starts_as_new,
             replicas=plan.replicas, fsync=plan.fsync, segment_bytes=plan.segment_bytes,
-            level_max=self.program.supported, seats=self._configured(), known=self.place.told)
+            level_max=self.program.supported, seats=self._configured(), known=self.place.told,
+            witnesses=[name for name in self._witnesses() if name != self.name or self.is_witness])
         self.data_dir = host.data_dir
         started = host.recover(
             self._new_replica, load_snapshot, beat_us=plan.beat_us * self.settings.lease_percent // 100,
@@ -392,6 +405,8 @@ class Node:
         if begins != self._first_index:
             self._first_index = begins
             world.check.shortened(self.id, begins.position, begins.instance)
+            if not self.damage and not world.check.is_stale(self.id):
+                check_handed_out(world.check, self.id, self.disk, world.cell_id, begins.instance)
             world.count("log_cut")
             self.sure = False  # the damaged part may be gone
         if receiver.offset != self._received:
@@ -542,7 +557,7 @@ class Node:
         replica = started.replica.made
         entries += replica.applied()
         replica.start(self.boot_us(), self.wall_ms())
-        world.check.revived(self.id, started.replica.begins, entries, replica.glance())
+        world.check.revived(self.id, started.replica.begins, entries, replica.glance(), has_keys=not self.is_witness)
 
     def _fetch_bytes(self) -> int:
         return self.world.plan.fetch_bytes or min(self.world.plan.work_max, FETCH_BYTES)
@@ -568,7 +583,7 @@ class Node:
             feed_bytes=plan.feed_bytes, busy_us_max=plan.busy_us, step_cost_max=plan.step_cost_max,
             # States are small here. So with short turns, catch-up has many parts, and values wait for their turn.
             fetch_bytes=self._fetch_bytes(), apply_work_max=min(plan.work_max // 8, APPLY_WORK_MAX),
-            long_frame_bytes=plan.long_frame_bytes,
+            long_frame_bytes=plan.long_frame_bytes, witness=self.is_witness, places_max=plan.places_max,
         )  # fmt: skip
 
     def crash(self) -> None:
@@ -714,7 +729,10 @@ class Node:
         self.serving = serving
         self.program.look(bool(entries))
         lease_end = self.clock.true_us(boot + lease_us_left) if serving and not world.plan.quorum_reads else 0
-        world.check.glance(self.id, seen, world.now, lease_end, self.memory.is_honest(applied, state_sum))
+        is_honest = not self.is_witness and self.memory.is_honest(applied, state_sum)
+        world.check.glance(self.id, seen, world.now, lease_end, is_honest)
+        if world.plan.witnesses and not world.check.is_stale(self.id):
+            check_kept(world.check, self.id, replica, seen)
 
     def event(self, event: int, a: int = 0, b: int = 0, data: bytes = b"") -> None:
         self.world.trace.event(self.world.now, self.id, event, a, b, data)

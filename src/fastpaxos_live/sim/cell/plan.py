@@ -149,6 +149,9 @@ class Plan:
     sync_mark: bool = False  # replicas sync the mark of the log with each group
     long_frame_bytes: int = LONG_FRAME_BYTES  # from this length on, frames earn time by their bytes
     long_entry: bool = False  # one is written after the run (`sim/checks/long_entry.py`)
+    witnesses: tuple[int, ...] = ()  # founders that are configured as such; clients avoid them
+    places_max: int = 8  # of the entries that they index one by one
+    turns: float = 0.0  # how often one of them starts as a full replica
 
     @property
     def drift_bound_ppm(self) -> int:
@@ -169,6 +172,10 @@ class Plan:
     def lease_us_min(self) -> int:
         """The shortest lease that any replica has or may get."""
         return self.lease_us * min((*self.lease_percent, *(LEASE_PERCENTS if self.changes else ()), 100)) // 100
+
+    def contact(self, replica: int) -> int:
+        """Return that founder, or for a witness the next one that clients use."""
+        return self.contact(replica % self.replicas + 1) if replica in self.witnesses else replica
 
     def settings(self, replica: int) -> Settings:
         """Return the settings that `replica` starts with."""

@@ -20,6 +20,7 @@
 12. A compacted log keeps the last durable record of each entry that no snapshot has.
 13. Each majority above is one of the voters in force at its instance, with the disks that the log names. A change of
     voters is proposed only at a number that a majority of the new voters has durably promised.
+14. A member can hand out everything up to its commit index, and a witness never serves (`witness.py`).
 """
 
 from bisect import bisect_left
@@ -33,6 +34,7 @@ from ...spec.formats import (
     ACK,
     ENLIST,
     ENTRY,
+    GROUP_MAGIC,
     HEADER_BYTES,
     HEARTBEAT,
     HEARTBEAT_ACK,
@@ -211,6 +213,7 @@ class CellCheck:
         self.values: dict[int, int] = {}  # instance -> checksum of the value applied there
         self.applied_at: list[int] = []  # true time when the first replica did so, from instance 1 on
         self.states: dict[int, tuple[int, int]] = {}  # instance -> state checksum, epoch
+        self.beside_keys: dict[int, object] = {}  # instance -> the state that a witness has, too
         self.chosen = Chosen(replicas)
         self.masters: dict[int, int] = {}  # epoch -> the replica that served in it
         self.began: list[tuple[int, int]] = []  # true time at which each mastership began, and its epoch
@@ -235,6 +238,10 @@ class CellCheck:
                 raise Violation(
                     f"replica {replica} applied {checksum:016x} at instance {instance}, another {known:016x}"
                 )
+
+    def is_stale(self, replica: int) -> bool:
+        """Return whether it may still have a log that the cell has abandoned."""
+        return False
 
     def loaded(self, replica: int, instance: int) -> None:
         """Note that `replica` starts from a snapshot: its log has no entries up to `instance`."""
@@ -491,7 +498,7 @@ class CellCheck:
 
     def revived(
         self, replica: int, begins: int, entries: list[tuple[int, int]],
-        seen: tuple[int, int, int, int, int, bool, int],
+        seen: tuple[int, int, int, int, int, bool, int], has_keys: bool = True,
     ) -> None:
         """Check a replica that recovered from a copy of its disk alone: the entries that it applied, and its glance.
 
@@ -501,7 +508,7 @@ class CellCheck:
         applied, _, promised, epoch, state_sum, _, _ = seen
         if entries != [(instance, self.values.get(instance)) for instance in range(begins + 1, applied + 1)]:
             raise Violation(f"the disk of replica {replica} holds other values than were applied")
-        if self.states.get(applied, (state_sum, epoch)) != (state_sum, epoch):
+        if has_keys and self.states.get(applied, (state_sum, epoch)) != (state_sum, epoch):
             raise Violation(f"the disk of replica {replica} replays to a diverging state at instance {applied}")
         if promised < max(view.told, view.kept):
             raise Violation(f"the disk of replica {replica} has lost a promise")
@@ -544,6 +551,8 @@ class CellCheck:
 
     def handed_on(self, replica: int, cell_id: int, position: int, data: bytes) -> None:
         """Check a part of the log with which a replica goes on; it begins with the frame that the replica asked for."""
+        if data[8:12] == GROUP_MAGIC.to_bytes(4, "little"):
+            return  # a witness's first extent
         try:
             frame_decode(cell_id, data, 0, frame_length(cell_id, data, 0))
         except BadFrame:

@@ -33,6 +33,9 @@ class RestartedCheck(CellCheck):
         self.chosen = _AnyQuorum(len(fresh.chosen.voters))
         self._epoch_before = max(before.masters, default=0)
 
+    def is_stale(self, replica: int) -> bool:
+        return replica in self.stale
+
     def applied(self, replica: int, entries: list[tuple[int, int]], now: int) -> None:
         if replica not in self.stale:
             super().applied(replica, entries, now)

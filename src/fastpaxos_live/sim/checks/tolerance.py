@@ -23,12 +23,14 @@ PPM = 1_000_000
 HANGS = "hangs"
 
 
-def search(voters: Collection[int], sound: Collection[int], cut: Collection[frozenset[int]]) -> int:
-    """Return the size of the smallest set of voters whose failure leaves no replica with a majority, less one."""
+def search(
+    voters: Collection[int], sound: Collection[int], cut: Collection[frozenset[int]], witnesses: Collection[int] = ()
+) -> int:
+    """Return the size of the smallest set of voters whose failure leaves no full replica with a majority, less one."""
     for count in range(len(voters) + 1):
         for killed in combinations(voters, count):
             alive = [id for id in sound if id not in killed]
-            reached = (sum(frozenset((id, other)) not in cut for other in alive) for id in alive)
+            reached = (sum(frozenset((id, other)) not in cut for other in alive) for id in alive if id not in witnesses)
             if 2 * max(reached, default=0) <= len(voters):
                 return max(0, count - 1)
     raise AssertionError("a cell without voters has no majority")
@@ -39,7 +41,7 @@ class ToleranceCheck:
 
     def __init__(self, world: World) -> None:
         self._world = world
-        # Each state has a witness that changes when it ends, so two equal looks prove that it has lasted between them.
+        # Each state has a mark that changes when it ends, so two equal looks prove that it has lasted between them.
         self._since: dict[Hashable, int] = {}
 
     def start(self) -> None:
@@ -89,12 +91,13 @@ class ToleranceCheck:
             (writer.writing is not None, HANGS, writer.writes),
             (writer.lacking, "has a full disk", node.storage.files),
         )
-        return [(what, node.boots, witness) for applies, what, witness in states if applies]
+        return [(what, node.boots, mark) for applies, what, mark in states if applies]
 
     def _compare(
         self, voters: list[Node], ids: Collection[int], broken: dict[int, str], cut: set[frozenset[int]]
     ) -> None:
-        most = search(ids, [id for id in ids if id not in broken], cut)
+        witnesses = () if self._world.plan.turns else [node.id for node in voters if node.may_be_witness]
+        most = search(ids, [id for id in ids if id not in broken], cut, witnesses)
         for node in voters:
             if not self._answers(node):
                 continue

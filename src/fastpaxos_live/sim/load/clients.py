@@ -22,6 +22,7 @@ from itertools import accumulate
 from random import Random
 from typing import TYPE_CHECKING, Any
 
+from ...spec.errors import ERR_WITNESS
 from ...spec.eviction import POLICY_VOLATILE
 from ..cell.link import Error, Link, decode, encode
 from ..cell.plan import ALWAYS_MOVED
@@ -75,7 +76,7 @@ class Client:
         self.written: dict[bytes, bytes] = {}  # by key: the value of its last SET
         self.databases = Random(f"{world.seed} databases {id}")  # so that other draws are as without them
         self.database = 0  # of the next request
-        self.at_node = world.random.randrange(world.plan.replicas)
+        self.at_node = world.plan.contact(1 + world.random.randrange(world.plan.replicas)) - 1
         self.refused = False  # the last error was the reply to a command between MULTI and EXEC
         self.leaving = False  # once everything is answered: this replica does not serve
         self.last = False  # the current batch is the final one, which reads every key
@@ -321,6 +322,8 @@ class Client:
             if world.plan.eviction and not world.plan.eviction & POLICY_VOLATILE:
                 return False
             return world.plan.memory_bytes_max > 0 and not self.sessions.has_answer(request)  # that needs no memory
+        if reply.startswith(ERR_WITNESS[1:]):  # a redirection has named it while it was a full replica
+            return bool(link.node.is_witness or link.dead)
         if word == b"EXECABORT":
             return request.kind == Kind.EXEC and self.refused  # a command since MULTI
         if word == b"MOVED":

@@ -65,7 +65,7 @@ class Pushed:
         return self.world.plan.pushes_us
 
     def _connect(self) -> None:
-        node = self.world.nodes[self.random.randint(1, self.world.plan.replicas)]
+        node = self.world.nodes[self.world.plan.contact(self.random.randint(1, self.world.plan.replicas))]
         if node.replica is not None:
             self.connection += 1
             self.link = Link(self, node, resp=self.resp)

@@ -31,7 +31,7 @@ class Watcher:
         if world.plan.collections_us and random.random() < 0.4:
             self.database = TYPED_DATABASE
         self.resp = random.choice((2, 3))
-        self.at_node = 1 + random.randrange(world.plan.replicas)
+        self.at_node = world.plan.contact(1 + random.randrange(world.plan.replicas))
         self.link: Any = None  # a Link while connected
         self.asked: deque[Request] = deque()  # stays empty: none of its requests is in the history
         self.cursor: Cursor | None = None

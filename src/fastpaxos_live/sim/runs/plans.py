@@ -9,7 +9,7 @@ from dataclasses import replace
 from random import Random
 
 from ...spec.eviction import POLICIES
-from ...spec.levels import LEVEL_MIN
+from ...spec.levels import LEVEL_MAX, LEVEL_MIN
 from ...spec.limits import SNAPSHOT_CHUNK_BYTES
 from ..cell.plan import (
     BATCHES,
@@ -1186,6 +1186,26 @@ def moves_plan(random: Draws) -> Plan:
     return replace(_as_cluster(random, plan), think_us=30_000, fill_bytes=0)
 
 
+@by_name
+def witness_plan(random: Draws) -> Plan:
+    """Draw another plan, and make witnesses of some of its founders."""
+    plans = (
+        *[draw_plan] * 6, *[snapshots_plan] * 2, compaction_plan, small_disk_plan, disk_plan, disk_full_plan, lossy_plan,
+        bit_rot_plan, lost_snapshot_plan, hand_over_plan, pushes_plan, settings_plan, stepping_plan, blackout_plan,
+        members_plan, runbook_plan, divergence_plan, partitions_plan, proxy_plan, service_plan, sub_leases_plan,
+    )  # fmt: skip
+    plan = random["under a witness"].choice(plans)(random)
+    if plan.replicas < 3:
+        plan = failover_plan(random)
+    count = random["witnesses"].randint(1, (plan.replicas - 1) // 2)
+    faults = {kind: mean for kind, mean in plan.faults.items() if kind not in ("upgrade", "downgrade", "finish")}
+    return replace(
+        plan, witnesses=tuple(sorted(random["which"].sample(range(1, plan.replicas + 1), count))), faults=faults,
+        program_level=LEVEL_MAX, places_max=random["places_max"].choice((2, 8, 64)), slips=0,
+        turns=random["turns"].choice((0.0, 0.0, 0.3)) * (not plan.pushes_us and not plan.watchers),
+        snapshot_us=plan.snapshot_us or random["witness snapshots"].choice((0, 300_000, 1_000_000)))
+
+
 PLANS: dict[str, Callable[[Random], Plan]] = {"swarm": draw_plan}
 PLANS.update((draw.__name__.removesuffix("_plan"), draw) for draw in (
     hand_over_plan, troubled_hand_over_plan,
@@ -1201,5 +1221,5 @@ PLANS.update((draw.__name__.removesuffix("_plan"), draw) for draw in (
     long_steps_plan, troubled_long_steps_plan, script_reads_plan, eviction_plan, cluster_plan, moves_plan,
     stepping_plan, troubled_moves_plan, uncopied_clocks_plan, repairs_plan, settings_plan, blackout_plan,
     remedies_plan, service_plan, trials_plan, syncs_plan, tight_cache_plan, zeroes_plan, late_wait_plan,
-    long_entries_plan, lying_disk_plan,
+    long_entries_plan, lying_disk_plan, witness_plan,
 ))  # fmt: skip

@@ -461,7 +461,8 @@ class Simulation:
             return f"replicas have applied {[view.applied for view in views]}"
         if wrong := [id for id in near if self.nodes[id].memory.values]:
             return f"replicas {wrong} have not detected their corrupted values"
-        has_majority = len(voters) > len(self.members.voters) // 2 + 1  # without the one that is wrong
+        stores = [id for id in self.members.voters if not self.place(id).is_witness]
+        has_majority = len({*voters} & {*stores}) > len(stores) // 2 + 1  # without the one that is wrong
         if (wrong := [id for id in near if self.nodes[id].memory.sum]) and has_majority:
             return f"replicas {wrong} go on though their state diverges from the majority"
         return self._unfinished(self.nodes[serving[0]])
@@ -531,7 +532,7 @@ class Simulation:
             "sessions": len(model.sessions),
         }  # fmt: skip
         for node in self.nodes[1:]:
-            status = node.replica.status() if node.replica is not None else known
+            status = node.replica.status() if node.replica is not None and not node.is_witness else known
             if status["instance_applied"] == known["instance_applied"]:
                 wrong = {name: (status[name], value) for name, value in known.items() if status[name] != value}
                 if wrong:
@@ -591,7 +592,7 @@ class SecondPhase(Simulation):
         plan = replace(
             first.plan, faults={"crash": 4 * first.plan.lease_us, **faults}, drift_ppm=(0,) * replicas,
             wall_offset_ms=(ahead_ms,) * replicas, program_level=max(first.plan.program_level, restart.level), slips=0,
-            long_entry=False)
+            long_entry=False, witnesses=tuple(id for id in first.plan.witnesses if id in restart.stale or not restart.stale))
         super().__init__(first.seed, first.core, SECOND_PHASE_S, draw=lambda _: plan)
 
     def _build(self, takes: Callable[[str], bool] | None) -> None:

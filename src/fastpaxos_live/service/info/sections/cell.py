@@ -32,7 +32,7 @@ def _members(view: View) -> Fields:
     return {
         f"member{number}": (
             f"name={member.name},client={member.client},peer={member.peer},admin={member.admin},"
-            f"standing={STANDINGS[member.standing]}"
+            f"standing={STANDINGS[member.standing]}{',witness=1' * member.witness}"
         )
         for number, member in enumerate(view.cell.replicas, 1)
     }
@@ -113,6 +113,12 @@ cell_section = Section(
         lambda v: len(v.cell.replicas),
         "The number of replicas, learners included.",
         metric="fastpaxos_members",
+    ),
+    Field(
+        "witness",
+        lambda v: 1 if v.me.witness else None,
+        "1 at a [witness](../operate/members.md#witnesses), and absent at a full replica.",
+        metric="fastpaxos_witness",
     ),
     Field("quorum", lambda v: v.status["quorum"], "The number of replicas in a majority.", metric="fastpaxos_quorum"),
     Field("reads", lambda v: v.cell.reads, "How this replica [keeps reads current](../develop/reads.md)."),

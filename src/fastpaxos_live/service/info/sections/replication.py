@@ -21,7 +21,7 @@ def _of_transfer(name: str, value: Callable[[Progress], object]) -> Field:
 
 def _followers(view: View) -> list[ReplicaConfig]:
     active = view.status["heard"] if view.is_master else []
-    return [other for other in view.cell.replicas if other.id in active and other.id != view.me.id]
+    return [other for other in view.cell.full_replicas if other.id in active and other.id != view.me.id]
 
 
 def _slaves(view: View) -> Fields:
@@ -39,8 +39,8 @@ replication_section = Section(
     "Replication",
     Field(
         "role",
-        lambda v: "master" if v.is_master or v.cell.is_standalone else "slave",
-        "`master` or `slave`; always `master` if `redis_mode` is `standalone`.",
+        lambda v: "master" if v.is_master or v.cell.is_standalone and not v.me.witness else "slave",
+        "`master` or `slave`; `master` at each full replica if `redis_mode` is `standalone`.",
     ),
     *_of_follower(
         Field(
