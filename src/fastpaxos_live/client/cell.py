@@ -42,8 +42,10 @@ from .requests import (
     READING_SCRIPTS,
     SCRIPTS,
     SENT_ONCE,
+    WITNESS,
     code_of,
     is_in_doubt,
+    master_named,
     needs_time,
     says,
 )
@@ -322,6 +324,8 @@ class Cell:
     def _master_in(self, error: redis.RedisError, address: str) -> Steps[str]:
         # Returns the master of this cell, if the error names it. Raises a redirection to another cell, which is never
         # the reply to a write in a session: that gets GONE.
+        if code_of(error) == WITNESS:  # it can't forward to a master that is out of reach, and the next replica may
+            return "" if self.is_unreached(master := master_named(error)) and len(self.addresses) > 1 else master
         if code_of(error) != "MOVED":
             return ""
         master = str(parse_address(str(error).rpartition(" ")[2]))  # MOVED has IPv6 without brackets

@@ -19,7 +19,7 @@ from .commands import QuickCommands
 from .connections import OF_STATE
 from .plans import MULTIOP, PLANS, Plan, plan_of_multiop
 from .replica import parsed
-from .requests import NOT_DONE, SCRIPTS, code_of, is_in_doubt, is_read, is_refused, says
+from .requests import NOT_DONE, SCRIPTS, WITNESS, code_of, is_in_doubt, is_read, is_refused, says
 from .routing import Args, Steps
 
 Stack = list[Any]
@@ -255,6 +255,9 @@ class _Pipelining(QuickCommands):
         results: list[Any] = yield _called(self._plain.execute, self, False)
         if trusts_errors and all(isinstance(one, redis.RedisError) and code_of(one) in NOT_DONE for one in results):
             raise results[0]
+        for one in results:  # a witness also answers some commands, such as PING
+            if isinstance(one, redis.RedisError) and code_of(one) == WITNESS:
+                raise one
         return results
 
     def _watched(self, stack: Stack, request: Args, is_atomic: bool) -> Steps[list[Any]]:

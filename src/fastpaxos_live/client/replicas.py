@@ -50,7 +50,7 @@ class Replicas:
         if (key := (addresses[0], Use.SUBSCRIBED)) not in self.made:
             addresses = tuple(one for one in addresses if not one.startswith(UNIX)) or addresses
             replica = self._make(addresses[0], key[1], subscriber_options(self.options, retry_s, self._is_async))
-            if len(addresses) > 1:
+            if not addresses[0].startswith(UNIX):
                 pool, subclass = replica.connection_pool, roaming_async if self._is_async else roaming
                 pool.connection_class = subclass(pool.connection_class, [*map(parse_address, addresses)])
             self.made.setdefault(key, replica)

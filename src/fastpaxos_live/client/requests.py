@@ -12,10 +12,12 @@ from ..request_keys import full_name
 from ..request_kinds import Wait, is_write
 from ..spec import phrases
 from ..spec.commands import COMMANDS
+from ..text import parse_address
 from .routing import Args
 
 CODES: dict[type, str] = {MovedError: "MOVED", ClusterDownError: "CLUSTERDOWN", TryAgainError: "TRYAGAIN"}
-NOT_DONE = {*CODES.values()}  # another replica, or this one later, can execute the request
+WITNESS = "WITNESS"  # stands for the ERR with which a witness refuses a request about data
+NOT_DONE = {*CODES.values(), WITNESS}  # another replica, or this one later, can execute the request
 # First words of errors that say nothing about earlier attempts: no session, or a lower limit than elsewhere, ...
 NOT_DONE_NOW = {"NOSESSION", "request"}
 # ... or a full disk or memory (its code, or the next word if redis-py has a class for it). Space may be free later,
@@ -42,7 +44,14 @@ LONG_WORDS = 5000  # the reply to a MultiOp with more may be too long for a sess
 
 def code_of(error: redis.RedisError) -> str:
     """Return the first word of an error reply. Some releases of redis-py replace it by a class."""
-    return CODES.get(type(error)) or str(error).partition(" ")[0]
+    text = str(error)
+    return CODES.get(type(error)) or (WITNESS if text.startswith(phrases.WITNESS) else text.partition(" ")[0])
+
+
+def master_named(refusal: redis.RedisError) -> str:
+    """Return the master's address in the refusal of a witness, or "" if that knows of none."""
+    place = str(refusal).rpartition(" ")[2]
+    return str(parse_address(place)) if ":" in place else ""
 
 
 def says(error: BaseException, *any_of: str) -> bool:

@@ -1,17 +1,17 @@
 """The connections behind `pubsub()` of the clients: each time they connect, they take the first replica that answers.
 
-redis-py connects again after an error, and then repeats the subscriptions.
+redis-py connects again after an error, and then repeats the subscriptions. A witness's refusal becomes such an error.
 """
 
-from collections.abc import Sequence
 from typing import Any
 
 import redis.asyncio.retry
 import redis.retry
 from redis.backoff import ConstantBackoff
 
-from ..text import Address
+from ..text import Address, parse_address
 from .connections import is_renewed
+from .requests import WITNESS, code_of, master_named
 
 PAUSE_S = 0.1  # after no replica has answered
 RETRIES_MAX = 1 << 30  # `retry_timeout` may be infinite
@@ -49,12 +49,21 @@ def subscriber_options(options: dict[str, Any], retry_s: float, is_async: bool) 
     }
 
 
-def roaming(kind: Any, addresses: Sequence[Address]) -> Any:
+def _leave_witness(connection: Any, error: redis.ResponseError, addresses: list[Address]) -> None:
+    # If the error is a witness's, puts that behind the master that it names, and raises ConnectionError.
+    if code_of(error) == WITNESS:
+        witness, master = Address(connection.host, connection.port), master_named(error)
+        others = [*addresses, parse_address(master)] if master else addresses
+        addresses[:] = [*dict.fromkeys(one for one in others if one != witness), witness]
+        raise redis.ConnectionError(str(error)) from None
+
+
+def roaming(kind: Any, addresses: list[Address]) -> Any:
     """Return a subclass of a class of connections that tries all these addresses."""
 
     class Roaming(kind):
         def _connect(self) -> Any:
-            for address in addresses:
+            for address in [*addresses]:
                 self.host, self.port = address
                 try:
                     return super()._connect()
@@ -62,20 +71,34 @@ def roaming(kind: Any, addresses: Sequence[Address]) -> Any:
                     last = error
             raise last
 
+        def read_response(self, *args: Any, **options: Any) -> Any:
+            try:
+                return super().read_response(*args, **options)
+            except redis.ResponseError as error:
+                _leave_witness(self, error, addresses)
+                raise
+
     return Roaming
 
 
-def roaming_async(kind: Any, addresses: Sequence[Address]) -> Any:
+def roaming_async(kind: Any, addresses: list[Address]) -> Any:
     """Do the same for asyncio."""
 
     class Roaming(kind):
         async def _connect(self) -> Any:
-            for address in addresses:
+            for address in [*addresses]:
                 self.host, self.port = address
                 try:
                     return await super()._connect()
                 except OSError as error:
                     last = error
             raise last
+
+        async def read_response(self, *args: Any, **options: Any) -> Any:
+            try:
+                return await super().read_response(*args, **options)
+            except redis.ResponseError as error:
+                _leave_witness(self, error, addresses)
+                raise
 
     return Roaming
