@@ -76,8 +76,8 @@ groups:
           summary: "{{ $labels.job }} still follows a Redis, and refuses writes"
           description: "`fastpaxos-live import` ends that with --cutover or --abandon."
       - alert: FastpaxosFilesDiffer
-        expr: count by (job, name, value) (fastpaxos_file_setting)
-          < on (job) group_left count by (job) (fastpaxos_level)
+        expr: count by (job, name, value) (fastpaxos_file_setting unless on (job, instance) fastpaxos_witness)
+          < on (job) group_left count by (job) (fastpaxos_level unless on (job, instance) fastpaxos_witness)
         for: 30m
         labels: {severity: warning}
         annotations:

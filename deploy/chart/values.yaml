@@ -13,9 +13,19 @@ commonAnnotations: {}
 existingSecret: ""
 # 0 is a single cell, and any other number a cluster. Before you lower it, run `cluster remove` for the last cell.
 cells: 0
-# The pods of each cell. This number alone does not change the members.
+# The full replicas of each cell. This number alone does not change the members.
 replicas: 3
 tls: false
+
+# Further members of each cell, which vote but load no keys. `init --witness witness-0` sets their number.
+witness:
+  replicas: 0
+  resources:
+    requests: {cpu: 100m, memory: 256Mi}
+    limits: {memory: 256Mi}
+  # Default: those of all pods. Its volume is as large as a full replica's.
+  nodeSelector: {}
+  tolerations: []
 
 image:
   # .invalid is never a registry: there is no public image.

@@ -103,6 +103,32 @@ def test_helm_lint_passes(values: dict[str, Any]) -> None:
     assert done.returncode == 0, done.stdout + done.stderr
 
 
+@pytest.mark.parametrize(("cells", "full", "witness"), [(0, "fastpaxos", "witness"), (2, "cell-2", "cell-2-witness")])
+def test_a_witness_shares_the_budget_and_serves_no_clients(cells: int, full: str, witness: str) -> None:
+    values = {key: EVERYTHING[key] for key in ("podMonitor", "networkPolicy")} | {"nodeSelector": {"size": "large"}}
+    objects = render(**values, cells=cells, replicas=2, witness={"replicas": 1, "nodeSelector": {"pool": "small"}})
+    services, sets = specs(objects, "Service"), specs(objects, "StatefulSet")
+    for kind in ("PodDisruptionBudget", "PodMonitor"):
+        assert selected(objects, specs(objects, kind)[full]["selector"]) == [full, witness]
+    (peers,) = specs(objects, "NetworkPolicy")["fastpaxos"]["ingress"][0]["from"]
+    assert witness in selected(objects, peers["podSelector"])
+    assert witness not in selected(objects, {"matchLabels": services["client"]["selector"]})
+    assert witness in selected(objects, {"matchLabels": services[sets[witness]["serviceName"]]["selector"]})
+    for name, count, strategy, nodes, memory in (
+        (full, 2, "RollingUpdate", {"size": "large"}, "1Gi"), (witness, 1, "OnDelete", {"pool": "small"}, "256Mi"),
+    ):
+        spec, pod = sets[name], sets[name]["template"]["spec"]
+        assert (spec["replicas"], spec["updateStrategy"]["type"], pod["nodeSelector"]) == (count, strategy, nodes)
+        assert pod["containers"][0]["resources"]["limits"]["memory"] == memory
+        assert selected(objects, spec["selector"]) == [name]
+        (apart,) = pod["affinity"]["podAntiAffinity"]["requiredDuringSchedulingIgnoredDuringExecution"]
+        assert selected(objects, apart["labelSelector"]) == [full, witness]
+
+
+def test_a_majority_of_witnesses_is_refused() -> None:
+    assert "witnesses must be fewer than a majority" in helm("template", replicas=1, witness={"replicas": 2}).stderr
+
+
 def test_the_chart_has_the_version_and_the_limits_of_the_code() -> None:
     chart = yaml.safe_load((CHART / "Chart.yaml").read_text())
     assert chart["version"] == chart["appVersion"] == __version__

@@ -42,6 +42,25 @@
 {app.kubernetes.io/name: fastpaxos{{ if ne . "fastpaxos" }}, app.kubernetes.io/instance: {{ . }}{{ end }}}
 {{- end }}
 
+{{/* The number of each cell's witnesses. `--reuse-values` may lack the default. */}}
+{{- define "fastpaxos.witnesses" -}}
+{{- $count := (.Values.witness | default dict).replicas | default 0 | int }}
+{{- if gt $count (int .Values.replicas) }}
+{{- fail "witnesses must be fewer than a majority: witness.replicas must not exceed replicas" }}
+{{- end }}
+{{- if $count }}{{ $count }}{{ end }}
+{{- end }}
+
+{{/* The one line of a selector for a cell's replicas and witnesses, given (list $ cell). */}}
+{{- define "fastpaxos.members" -}}
+{{- if include "fastpaxos.witnesses" (first .) -}}
+matchExpressions: [{key: app.kubernetes.io/name, operator: In, values: [fastpaxos, fastpaxos-witness]}
+{{- if ne (last .) "fastpaxos" }}, {key: app.kubernetes.io/instance, operator: In, values: [{{ last . }}]}{{ end }}]
+{{- else -}}
+matchLabels: {{ include "fastpaxos.labels" (last .) }}
+{{- end }}
+{{- end }}
+
 {{/* The client addresses of a cell, given (list $ cell). The pods' own names work whether or not they are ready. */}}
 {{- define "fastpaxos.addresses" -}}
 {{- $root := first . }}{{ $cell := last . }}

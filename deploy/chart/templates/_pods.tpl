@@ -93,10 +93,10 @@ resources:
   requests: {storage: {{ .Values.storage.size }}}
 {{- end }}
 
-{{/* Spreads the pods with some labels over nodes and zones, given (list $ labels). */}}
+{{/* Spreads the pods of a selector over nodes and zones, given (list $ selector). */}}
 {{- define "fastpaxos.spread" -}}
 {{- $values := (first .).Values }}
-{{- $selector := print "matchLabels: " (last .) | fromYaml }}
+{{- $selector := last . | fromYaml }}
 {{- $affinity := deepCopy ($values.affinity | default dict) }}
 {{- if $values.separateNodes }}
 {{- $apart := $affinity.podAntiAffinity | default dict }}
@@ -115,7 +115,7 @@ topologySpreadConstraints:
     maxSkew: 1
     whenUnsatisfiable: ScheduleAnyway
     labelSelector:
-      matchLabels: {{ last . }}
+      {{ last . }}
   {{- end }}
 {{- end }}
 
@@ -143,7 +143,7 @@ spec:
   {{- end }}
   {{- if .replica }}
   # A new volume may be tied to the node or the zone of its first pod.
-  {{- include "fastpaxos.spread" (list .root .labels) | nindent 2 }}
+  {{- include "fastpaxos.spread" (list .root (print "matchLabels: " .labels)) | nindent 2 }}
   {{- else if $values.affinity }}
   affinity: {{ toJson $values.affinity }}
   {{- end }}

@@ -1,5 +1,5 @@
 {{- range $cell := include "fastpaxos.cells" . | splitList " " }}
-{{- $labels := include "fastpaxos.labels" $cell }}
+{{- $members := include "fastpaxos.members" (list $ $cell) }}
 ---
 apiVersion: policy/v1
 kind: PodDisruptionBudget
@@ -7,27 +7,42 @@ metadata: {{ include "fastpaxos.metadata" (dict "root" $ "name" $cell) }}
 spec:
   maxUnavailable: 1
   selector:
-    matchLabels: {{ $labels }}
+    {{ $members }}
+{{- range $isWitness := empty (include "fastpaxos.witnesses" $) | ternary (list false) (list false true) }}
+{{- $name := $cell }}
+{{- $labels := include "fastpaxos.labels" $cell }}
+{{- $values := deepCopy $.Values }}
+{{- if $isWitness }}
+{{- /* With another label, it stays out of the clients' Service, and of the other StatefulSet. */}}
+{{- $name = eq $cell "fastpaxos" | ternary "witness" (print $cell "-witness") }}
+{{- $labels = replace "name: fastpaxos" "name: fastpaxos-witness" $labels }}
+{{- range $field, $value := $.Values.witness }}{{ if $value }}{{ $_ := set $values $field $value }}{{ end }}{{ end }}
+{{- end }}
 ---
 apiVersion: apps/v1
 kind: StatefulSet
-metadata: {{ include "fastpaxos.metadata" (dict "root" $ "name" $cell) }}
+metadata: {{ include "fastpaxos.metadata" (dict "root" $ "name" $name) }}
 spec:
   # The members are those of the cell's file: this number alone does not change them.
-  replicas: {{ if $.Values.restore.generation }}0{{ else }}{{ $.Values.replicas }}{{ end }}
-  serviceName: peers
+  replicas: {{ if $.Values.restore.generation }}0{{ else }}{{ $values.replicas }}{{ end }}
+  serviceName: {{ $isWitness | ternary "witnesses" "peers" }}
   # A new cell needs all its replicas, and later none is ready without a majority.
   podManagementPolicy: Parallel
+  {{- if $isWitness }}
+  # Two rolling updates would restart two members at once. Delete this pod once the others are upgraded and ready.
+  updateStrategy: {type: OnDelete}
+  {{- else }}
   # One pod at a time, each when the one before is ready.
   updateStrategy: {type: RollingUpdate}
+  {{- end }}
   selector:
     matchLabels: {{ $labels }}
   template:
     metadata:
       {{- include "fastpaxos.podMetadata" (list $ $labels dict) | nindent 6 }}
     spec:
-      {{- include "fastpaxos.pod" $ | nindent 6 }}
-      {{- include "fastpaxos.spread" (list $ $labels) | nindent 6 }}
+      {{- include "fastpaxos.pod" (dict "Values" $values) | nindent 6 }}
+      {{- include "fastpaxos.spread" (list $ $members) | nindent 6 }}
       containers:
         - name: replica
           {{- include "fastpaxos.container" $ | nindent 10 }}
@@ -74,7 +89,7 @@ spec:
             timeoutSeconds: 2
             failureThreshold: 2
           # The limit for data follows from that for memory. A limit for the processor would delay heartbeats.
-          resources: {{- toYaml $.Values.resources | nindent 12 }}
+          resources: {{- toYaml $values.resources | nindent 12 }}
           volumeMounts:
             - {name: cell, mountPath: /etc/fastpaxos, readOnly: true}
             - {name: data, mountPath: /var/lib/fastpaxos}
@@ -86,4 +101,5 @@ spec:
     - metadata: {name: data}
       spec:
         {{- include "fastpaxos.claim" $ | nindent 8 }}
+{{- end }}
 {{- end }}

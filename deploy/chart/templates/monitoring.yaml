@@ -4,12 +4,13 @@
 {{- if .Values.podMonitor.enabled }}
 {{- range include "fastpaxos.cells" . | splitList " " }}
 {{- $job := printf "fastpaxos/%s%s" $namespace (empty $.Values.cells | ternary "" (print "/" .)) }}
-{{- $monitors = append $monitors (dict "name" . "job" $job "labels" (include "fastpaxos.labels" .) "port" "admin") }}
+{{- $monitors = append $monitors (dict
+  "name" . "job" $job "selector" (include "fastpaxos.members" (list $ .)) "port" "admin") }}
 {{- end }}
 {{- if .Values.archive.url }}
 {{- $monitors = append $monitors (dict
-  "name" "archiver" "job" (print "archive/" $namespace) "labels" "{app.kubernetes.io/name: fastpaxos-archiver}"
-  "port" "metrics") }}
+  "name" "archiver" "job" (print "archive/" $namespace) "port" "metrics"
+  "selector" "matchLabels: {app.kubernetes.io/name: fastpaxos-archiver}") }}
 {{- end }}
 {{- end }}
 
@@ -22,7 +23,7 @@ kind: PodMonitor
 metadata: {{ include "fastpaxos.metadata" (dict "root" $ "name" $name "labels" $.Values.podMonitor.labels) }}
 spec:
   selector:
-    matchLabels: {{ .labels }}
+    {{ .selector }}
   podMetricsEndpoints:
     - port: {{ .port }}
       interval: {{ $.Values.podMonitor.interval }}

@@ -8,12 +8,13 @@ metadata: {{ include "fastpaxos.metadata" (dict "root" . "name" (include "fastpa
 spec:
   podSelector:
     matchExpressions:
-      - {key: app.kubernetes.io/name, operator: In, values: [fastpaxos, fastpaxos-archiver]}
+      - {key: app.kubernetes.io/name, operator: In, values: [fastpaxos, fastpaxos-archiver
+        {{- if include "fastpaxos.witnesses" . }}, fastpaxos-witness{{ end }}]}
   policyTypes: [Ingress]
   ingress:
     - from:
         - podSelector:
-            matchLabels: {app.kubernetes.io/name: fastpaxos}
+            {{ include "fastpaxos.members" (list . "fastpaxos") }}
       ports: [{port: 7001}, {port: 8001}, {port: 9001}]
     - from:
         - podSelector:

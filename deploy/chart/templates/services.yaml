@@ -1,16 +1,21 @@
-# Gives each pod its name: POD.peers.{{ .Release.Namespace }}.svc.
+{{- range $name := empty (include "fastpaxos.witnesses" .) | ternary (list "peers") (list "peers" "witnesses") }}
+{{- if ne $name "peers" }}
+---
+{{ end -}}
+# Gives each pod its name: POD.{{ $name }}.{{ $.Release.Namespace }}.svc.
 apiVersion: v1
 kind: Service
-metadata: {{ include "fastpaxos.metadata" (dict "root" . "name" "peers") }}
+metadata: {{ include "fastpaxos.metadata" (dict "root" $ "name" $name) }}
 spec:
   clusterIP: None
   # A replica gets ready only after it has found its peers.
   publishNotReadyAddresses: true
-  selector: {app.kubernetes.io/name: fastpaxos}
+  selector: {app.kubernetes.io/name: fastpaxos{{ if ne $name "peers" }}-witness{{ end }}}
   ports:
     - {name: client, port: 7001}
     - {name: peer, port: 8001}
     - {name: admin, port: 9001}
+{{- end }}
 {{- $named := include "fastpaxos.fullname" . | default "client" }}
 {{- range $name := list "client" $named | uniq }}
 {{- $service := eq $name $named | ternary ($.Values.service | default dict) dict }}
