@@ -31,14 +31,16 @@ from ..ops.setup.cell import (
     warnings_of,
 )
 from ..ops.setup.deploy import DEPLOY, cells_in, write_deploy
-from ..ops.setup.kubernetes import DATA, NAMESPACE, pods_of, service_of, write_for_chart
+from ..ops.setup.kubernetes import DATA, NAMESPACE, pods_of, service_of, witness_pods, write_for_chart
 from ..spec.cluster import CELLS_MAX
 from ..spec.limits import REPLICAS_MAX
-from ..text import escape, quoted
+from ..text import did_you_mean, escape, quoted
+from ..text.hosts import split_list
 from .choices import NOT_BOTH, STANDALONE
 from .output.instructions import cluster_instructions, instructions
 
 HEAD = "# Written by `fastpaxos-live init`, and the same on every machine.\n"
+WITNESS_LINE = f"{'witness = true':<26} # it votes and keeps the usual files, but loads no keys\n"
 COMMENTS = {
     "id": "files and peers of another cell are refused",
     "secret": "a file; relative paths start at this file's directory",
@@ -81,6 +83,9 @@ def init(
         metavar="NAMESPACE", help="Write a Secret and values for the Helm chart to DIR/kubernetes.")] = None,
     pods: Annotated[int | None, typer.Option(
         min=1, max=REPLICAS_MAX, help="With --kubernetes: the number of replicas in a cell. Default: 3.")] = None,
+    witness: Annotated[list[str] | None, typer.Option(
+        metavar="NAME", help="This replica votes, but loads no keys. Repeat it for a second one. With --kubernetes, "
+        "the names are witness-0 and so on.")] = None,
 ) -> None:
     """Write the configuration, the secret and the password of a new cell, and print how to start it.
 
@@ -95,12 +100,16 @@ def init(
     With --kubernetes, the replicas are the chart's pods. If DIR has a cell, its Secret is written anew from its files.
     """
     describes_cell = (cell, fsync, listen) != ("fastpaxos", "always", "auto") or any(
-        (data, cell_id, no_password, tls, cells, standalone, pods))
+        (data, cell_id, no_password, tls, cells, standalone, pods, witness))
+    witnesses = split_list(" ".join(witness or ()))
     _check_kubernetes(kubernetes, pods, conflicts=bool(replicas) or data is not None or listen != "auto" or no_password)
     if kubernetes is not None:
         if cells_in(out):
             return _finish(out, *_secret_alone(out, kubernetes, describes_cell), deploy=deploy, as_json=as_json)
-        replicas, data = pods_of(kubernetes, pods or 3, is_cluster=cells is not None), DATA
+        if sorted(witnesses) != (names := witness_pods(len(witnesses), is_cluster=False)):
+            raise ConfigError(f"--witness: the chart's witnesses are called {', '.join(names)}")
+        witnesses = witness_pods(len(witnesses), is_cluster=cells is not None)
+        replicas, data = pods_of(kubernetes, pods or 3, is_cluster=cells is not None, witnesses=len(witnesses)), DATA
     aliases = [service_of(kubernetes)] if kubernetes else []
     if not replicas:
         if not deploy:
@@ -114,11 +123,11 @@ def init(
         _check_cluster(cell_id, standalone)
         said, lines = _init_cluster(
             " ".join(replicas), cells, out, cell, data, fsync, listen, no_password=no_password, tls=tls,
-            aliases=aliases)
+            aliases=aliases, witnesses=witnesses)
     else:
         said, lines = _init_cell(
             " ".join(replicas), out, cell, cell_id, data, fsync, listen, no_password=no_password, tls=tls,
-            standalone=standalone, aliases=aliases)
+            standalone=standalone, aliases=aliases, witnesses=witnesses)
     if kubernetes is not None:
         said, lines = _with_secret(out, kubernetes, said, is_new=True)
     _finish(out, said, lines, deploy=deploy, as_json=as_json)
@@ -154,7 +163,7 @@ def _finish(out: Path, said: dict[str, Any], lines: list[str], *, deploy: bool, 
 
 def _init_cell(
     replicas: str, out: Path, name: str, cell_id: str | None, data: str | None, fsync: str, listen: str, *,
-    no_password: bool, tls: bool, standalone: bool, aliases: Sequence[str],
+    no_password: bool, tls: bool, standalone: bool, aliases: Sequence[str], witnesses: Sequence[str],
 ) -> tuple[dict[str, Any], list[str]]:
     """Write the files; return what --json prints, and the lines that say what to do next. Raises as `create` does."""
     places = parse_places(replicas)
@@ -162,11 +171,21 @@ def _init_cell(
     rows = [place.row() | {"data": data_of(place, places, data)} for place in places]
     table = cell_table(places, name, cell_id, fsync, listen, no_password=no_password)
     table |= {"redirect": "standalone"} if standalone else {}
-    text = commented(table | ({"tls_dir": TLS_DIR} if tls else {}), rows)
+    _check_witnesses(places, witnesses)
+    text = commented(table | ({"tls_dir": TLS_DIR} if tls else {}), rows, witnesses)
     config = parse_config(text, out / CONFIG)
     warnings = warnings_of(config, kept=create(out, text, config, aliases))
     said = describe(config, out, warnings, [row["data"] for row in rows])
     return said, instructions(said, places, out)
+
+
+def _check_witnesses(places: list[Place], witnesses: Sequence[str]) -> None:
+    names = [place.name for place in places]
+    if unknown := next((name for name in witnesses if name not in names), None):
+        raise ConfigError(f"--witness: no replica is called {quoted(unknown)}{did_you_mean(unknown, names)}")
+    if 2 * len({*witnesses}) > len(names):
+        raise ConfigError(
+            f"--witness: witnesses must be fewer than a majority, so at most {len(names) // 2} of {len(names)}")
 
 
 def _with_deploy(out: Path, said: dict[str, Any], lines: list[str]) -> tuple[dict[str, Any], list[str]]:
@@ -234,21 +253,21 @@ def data_of(place: Place, places: list[Place], data: str | None) -> str:
     return path
 
 
-def commented(cell: dict[str, Any], rows: list[dict[str, str]]) -> str:
+def commented(cell: dict[str, Any], rows: list[dict[str, str]], witnesses: Sequence[str] = ()) -> str:
     """Return the text of the file."""
     lines = [HEAD, "[cell]"]
     for key, value in cell.items():
         line = tomli_w.dumps({key: value}).rstrip()
         lines.append(f"{line:<26} # {COMMENTS[key]}" if key in COMMENTS else line)
     lines.append("\n# A replica's position is its id: don't reorder them.")
-    lines += [f"[[replica]]\n{tomli_w.dumps(row)}" for row in rows]
+    lines += [f"[[replica]]\n{tomli_w.dumps(row)}" + WITNESS_LINE * (row["name"] in witnesses) for row in rows]
     return "\n".join(lines)
 
 
 # --- --cells: a configuration for each cell, with one secret, one password and one CA
 def _init_cluster(
     replicas: str, count: int, out: Path, name: str, data: str | None, fsync: str, listen: str, *, no_password: bool,
-    tls: bool, aliases: Sequence[str],
+    tls: bool, aliases: Sequence[str], witnesses: Sequence[str],
 ) -> tuple[dict[str, Any], list[str]]:
     """Write the files; return what --json prints, and the lines that say what to do next. Raises as `create` does."""
     cells = places_of_cells(replicas, count)
@@ -256,13 +275,16 @@ def _init_cluster(
     files, directories = {}, []
     for number, places in enumerate(cells, 1):
         check_hosts(places)
+        _check_witnesses(places, own := [each.replace(NUMBER, str(number)) for each in witnesses])
+        full = [place.name for place in places if place.name not in own]
         table = cell_table(places, f"{name}-{number}", None, fsync, listen, no_password=no_password)
         table |= {"tls_dir": TLS_DIR} if tls else {}
         table |= {
-            "cluster": True, "prefer": places[(number - 1) % len(places)].name,
+            "cluster": True, "prefer": full[(number - 1) % len(full)],
             "cells_per_machine": max(sharing[place.machine] for place in places)}
         directories.append([_data_in_cluster(place, places, data, number) for place in places])
-        text = commented(table, [one.row() | {"data": path} for one, path in zip(places, directories[-1], strict=True)])
+        rows = [one.row() | {"data": path} for one, path in zip(places, directories[-1], strict=True)]
+        text = commented(table, rows, own)
         file = f"cell-{number}.toml"
         files[file] = text, parse_config(text, out / file)
     kept = create_files(out, files, aliases)

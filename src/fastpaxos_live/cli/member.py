@@ -253,7 +253,8 @@ def show(result: View, is_change: bool) -> None:
     for heading in ("name", "standing", *ROLES, "state"):
         table.add_column(heading, overflow="fold")
     for row in result["members"]:
-        table.add_row(*(escape(row[key]) for key in ("name", "standing", *ROLES)), state_of(row, result))
+        state = state_of(row, result) + ", witness" * row.get("witness", False)
+        table.add_row(*(escape(row[key]) for key in ("name", "standing", *ROLES)), state)
     console.print(table)
     for step in result["next"] * (not result["dry_run"]):
         print(escape(f"next: {step}"))

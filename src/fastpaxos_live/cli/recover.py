@@ -7,7 +7,7 @@ from typing import Annotated, Any
 
 import typer
 
-from ..config.environment import REPLICAS, load_settings, named_replica, variables
+from ..config.environment import REPLICAS, WITNESS, load_settings, named_replica, variables
 from ..disk.tools.survey import FoundLog
 from ..ops.backup.directories import IN_USE, identity_of
 from ..ops.backup.recover import describe, recover_directory
@@ -24,6 +24,9 @@ def recover(
     ] = None,
     config: Annotated[Path | None, typer.Option(help="The cell's file, if meta.json is lost; with --name.")] = None,
     name: Annotated[str | None, typer.Option(help="Which replica of that file the directory belongs to.")] = None,
+    witness: Annotated[bool, typer.Option(
+        "--witness", envvar=WITNESS, help="The directory is a witness's: load no keys. --config also tells that.",
+    )] = False,
 ) -> None:
     """Restart a cell from one replica's log, when a majority has lost its data.
 
@@ -38,13 +41,17 @@ def recover(
             raise typer.BadParameter("--config and --name go together")
         cell = load_settings(config, name)
         identity = identity_of(cell, cell.replica(name))
-    chosen, said = recover_directory(directory, yes=yes, log=log, identity=identity)
+        witness |= cell.replica(name).witness
+    chosen, said = recover_directory(directory, yes=yes, log=log, identity=identity, is_witness=witness)
     if as_json:
         print(json.dumps(said, indent=2))
         return
     others, unusable = said["others"], said["unusable"]
     for line in (*report(chosen, others), *(f"Log {each['log']} can't be used: {each['reason']}" for each in unusable)):
         print(escape(line))
+    if witness:
+        print("This is a witness, which never leads. After a recovery from its log, it must start as a full replica, "
+              "on a machine that fits the data. In a cluster, `fastpaxos-live cluster repair` must follow.")
     if yes:
         print("Start this replica first, then the others: they rebuild from this one.")
         if chosen.has_map:

@@ -69,6 +69,8 @@ def up(
         int | None, typer.Option(min=1, max=CELLS_MAX, help="Run a cluster of this many cells, in DATA/cell-N.")
     ] = None,
     standalone: Annotated[bool, STANDALONE] = False,
+    witness: Annotated[bool, typer.Option(
+        "--witness", help="Make the last replica of a new cell a witness: it votes, but loads no keys.")] = False,
     detach: Annotated[bool, typer.Option(
         "--detach", "-d", help="Return when the cell is ready, and go on in the background, printing to DATA/up.log.",
     )] = False,
@@ -83,6 +85,8 @@ def up(
     is_cluster = cells is not None or any(os.path.exists(data / name) for name in (CLUSTER, CLUSTER_DRAFT))
     if is_cluster and standalone:
         raise ConfigError(NOT_BOTH)
+    if witness and replicas == 1:
+        raise ConfigError("witnesses must be fewer than a majority, so --witness does not go with --replicas 1")
     if is_there := os.path.lexists(data):
         lock_directory(data)
     if not is_there or is_empty(data):
@@ -90,8 +94,8 @@ def up(
     if not is_there:
         lock_directory(data)
     is_new = not (data / CONFIG).exists()
-    configs = open_cells(data, cells, replicas, port, policy) if is_cluster else [
-        open_cell(data, replicas, port, policy, standalone)]
+    configs = open_cells(data, cells, replicas, port, policy, witness) if is_cluster else [
+        open_cell(data, replicas, port, policy, standalone, witness)]
     _check_environment(core, configs[0])
     on_ready = background.detach(data) if detach else lambda: None
     if on_ready is None:
@@ -152,7 +156,8 @@ class Supervisor(Replicas):
         if not (reports := supervisor.start([self], lambda reports: self._show(reports[0], None))):
             return
         self.print_line(f"page: {self.page(reports[0]['master'])}")
-        self.print_line(f"sentinels: {self.clients}, for the master {self.cell.sentinel_name}")
+        sentinels = ",".join(str(replica.client) for replica in self.cell.replicas)
+        self.print_line(f"sentinels: {sentinels}, for the master {self.cell.sentinel_name}")
         self.print_line(f"ready: {self.clients}")
         on_ready()
         with self.screen() as screen:

@@ -17,7 +17,7 @@ from . import feedback
 from .cluster.cells import Cluster, Remote
 from .errors import CommandFailed
 from .health.settings import record_in
-from .remote.query import Asker, Member, Survey, find_master, trouble_text
+from .remote.query import Asker, Member, Survey, best_informed, trouble_text
 from .remote.retries import PATIENCE_S, TRANSIENT, NotYet, Waiting, retried
 
 TIMEOUT_S = 15.0  # of a change, which may have to sync much
@@ -40,8 +40,7 @@ class Target:
         self.silent = [member.name for member in members if member not in self.answers]
         if not self.answers:
             raise NotYet(self._asker.no_answer(*(member.client for member in members)))
-        infos_up = [*self.answers.values()]
-        self.info = find_master(infos_up) or max(infos_up, key=lambda info: info["instance_applied"])
+        self.info = best_informed([*self.answers.values()])
         self.best = next(member for member, info in self.answers.items() if info is self.info)
 
     def ask(self, member: Member, *words: str) -> Any:

@@ -38,6 +38,8 @@ def instructions(said: dict[str, Any], places: list[Place], out: Path) -> list[s
                   "machines: it issues certificates."]
     clients = ",".join(replica["client"] for replica in said["replicas"])
     lines += ["", f"Clients that survive a failover take {clients} as Sentinels, for the master {SENTINEL_NAME}."]
+    if len(full := [replica["client"] for replica in said["replicas"] if not replica["witness"]]) < len(places):
+        lines.append(f"A witness serves no keys, so give other clients only {','.join(full)}.")
     return [*lines, "", f"The cell begins once all its replicas run. `{status}` shows it."]
 
 

@@ -1,6 +1,7 @@
 """The tables of a cell and of a cluster."""
 
 from collections.abc import Sequence
+from datetime import timedelta
 from typing import Any
 
 from rich.cells import cell_len
@@ -20,7 +21,7 @@ from .style import GAP, STYLES, Lines, bare_table, labelled, remedy
 ROLE_STYLES = {"master": "bold green", "candidate": "yellow", "down": "bold red"}
 AT_LEFT = ("name", "client", "role", "voting", "version", "cell", "state", "ranges", "master")
 # A narrow terminal drops them in order.
-OPTIONAL = ("seqno", "lease", "epoch", "committed", "voting", "applied", "ranges", "memory", "keys", "lag")
+OPTIONAL = ("seqno", "lease", "epoch", "committed", "voting", "applied", "ranges", "copied", "memory", "keys", "lag")
 _UP = "up"  # the state of a replica against which nothing is known
 
 
@@ -78,6 +79,8 @@ def cell_view(
     for row in report["replicas"]:
         values = {"name": row["name"], "client": row["client"], "role": role_of(row)}
         values |= _paxos_values(row) if paxos else _values(row, causes)
+        if not paxos and any(each.get("witness") for each in report["replicas"]):
+            values["copied"] = None if row["copy_age_s"] is None else f"{timedelta(seconds=row['copy_age_s'])} ago"
         if rates is not None:
             values["op/s"] = f"{rates[row['name']]:,.0f}" if row["name"] in rates else None
         styles = {"role": ROLE_STYLES.get(row["role"], ""), "state": "" if values.get("state") == _UP else "yellow"}

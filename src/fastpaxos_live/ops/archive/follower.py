@@ -9,7 +9,7 @@ from ...disk.tools.past import Gap, Past, Span, Tail, handle_of
 from ...disk.undo import Base
 from ...text import parse_address
 from ..migrate.write.target import Target
-from ..remote.query import Asker, Info, Member, find_master, members_of
+from ..remote.query import Asker, Info, Member, file_sources, find_master
 from ..remote.retries import NotYet
 from ..undo.archive import master_of, past_of
 from ..undo.files import Unreadable, past_at
@@ -56,9 +56,8 @@ class Follower:
         return info
 
     def offers(self, committed: int) -> list[Offer]:
-        """Return the replicas that have the log up to that instance, the master last."""
-        master = self.master
-        members = sorted(members_of(master), key=lambda member: member.name == master["replica"])
+        """Return the replicas that have the log up to that instance, the best source first."""
+        members = file_sources(master := self.master)
         heard = [member for member in members if member.name in f"{master.get('heard')},{master['replica']}".split(",")]
         found = [(member, past_of(member, master, self.cell, TIMEOUT_S)) for member in heard]
         offers = [Offer(member, past) for member, past in found if isinstance(past, Past) and past.meta.generation]

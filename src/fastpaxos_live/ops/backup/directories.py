@@ -5,10 +5,11 @@ from contextlib import contextmanager
 from pathlib import Path
 
 from ...config.cell import CellConfig, ReplicaConfig
+from ...cores import load_core
 from ...disk.datadir import DataDirError, Identity, lock
 from ...disk.files import LostState
 from ...disk.names import LOCK, META, is_aside, is_data
-from ...disk.tools.survey import FoundLog
+from ...disk.tools.survey import FoundLog, MakeReplica
 from ...server.files import OsDirectory, ReadOnlyDirectory
 from ..errors import CommandFailed
 
@@ -32,6 +33,12 @@ def named(logs: list[FoundLog], name: str) -> FoundLog:
 def identity_of(cell: CellConfig, replica: ReplicaConfig) -> Identity:
     """Return the owner of that replica's directory."""
     return Identity(cell.id, cell.name, replica.id, replica.name)
+
+
+def replayer(is_witness: bool) -> MakeReplica:
+    """Return what replays the logs of a directory. For a witness it loads no keys, which its machine may not fit."""
+    core = load_core("cython")
+    return lambda config: core.Replica({**config, "witness": is_witness})
 
 
 @contextmanager

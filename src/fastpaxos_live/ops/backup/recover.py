@@ -7,7 +7,6 @@ from datetime import UTC, datetime
 from pathlib import Path
 from typing import Any
 
-from ...cores import load_core
 from ...disk.datadir import Identity
 from ...disk.tools.embedded import is_embedded
 from ...disk.tools.recover import next_generation, recover_cell
@@ -15,15 +14,15 @@ from ...disk.tools.survey import FoundLog, survey, survey_all
 from ...server.files import OsDirectory, kernel_boot_id
 from ..errors import CommandFailed
 from ..words import number_text
-from .directories import log_name, named, opened
+from .directories import log_name, named, opened, replayer
 
 
 def recover_directory(
-    path: Path, *, yes: bool, log: str | None = None, identity: Identity | None = None
+    path: Path, *, yes: bool, log: str | None = None, identity: Identity | None = None, is_witness: bool = False
 ) -> tuple[FoundLog, dict[str, Any]]:
     """Choose a log of a directory, and with `yes` recover it; return it with the report. Raises CommandFailed."""
     with opened(path, changes=yes) as files:
-        logs, unreadable = survey_all(files, load_core("cython").Replica, identity)
+        logs, unreadable = survey_all(files, replayer(is_witness), identity)
         if not logs:
             raise CommandFailed(str(unreadable[0][1]) if unreadable else f"{path}: it has no log entries")
         chosen = logs[0] if log is None else named(logs, log)
@@ -36,7 +35,7 @@ def recover_directory(
 
 def survey_left(directory: OsDirectory) -> FoundLog | None:
     """Return the newest log in a locked directory, or None if it has no log. Raises DataDirError."""
-    return survey(directory, load_core("cython").Replica)
+    return survey(directory, replayer(is_witness=False))
 
 
 def go_on(directory: OsDirectory, chosen: FoundLog, others: Sequence[FoundLog] = ()) -> None:

@@ -6,7 +6,6 @@ import re
 from collections.abc import Callable, Sequence
 from contextlib import ExitStack, closing
 from errno import EACCES, ENOTDIR
-from functools import partial
 from itertools import count
 from pathlib import Path
 from typing import NamedTuple
@@ -17,14 +16,13 @@ from ...config.fsync import FsyncPolicy
 from ...config.logged import OBEYS, OF_CELL, has_limit
 from ...config.secret import cell_secret, make_secret
 from ...config.settings import BY_NAME
-from ...cores import load_core
 from ...disk.datadir import DataDirError, Identity, lock, unknown_files
 from ...disk.files import Directory, Readable
 from ...disk.names import is_of_volume
 from ...disk.removal import log_sets
 from ...disk.snapshots import beside_users
 from ...disk.tools.restore import RESTORE_ENTRIES, Restore, lock_empty, owner_of
-from ...disk.tools.survey import survey_all
+from ...disk.tools.survey import MakeReplica, survey_all
 from ...host.settings import settings_in
 from ...server.files import OsDirectory
 from .. import feedback
@@ -40,7 +38,7 @@ from ..local.cell import (
     remove_unused,
     write,
 )
-from .directories import identity_of, opened
+from .directories import identity_of, opened, replayer
 
 DATA = re.compile(r"""^([ \t]*data[ \t]*=[ \t]*)("([^"\\\n]|\\.)*"|'[^'\n]*')""", re.M)  # a comment may follow
 
@@ -78,7 +76,7 @@ class Destination(NamedTuple):
             refuse_others(data)
         return cls(data, None)
 
-    def _visit(self, look: Callable[[Directory, Identity], object]) -> None:
+    def _visit(self, look: Callable[[Directory, Identity, MakeReplica], object]) -> None:
         if (cell := self.cell) is None:
             return
         for replica in [self.replica] if self.replica else cell.replicas:
@@ -86,11 +84,11 @@ class Destination(NamedTuple):
                 with opened(replica.data) as directory:
                     if unknown_files(directory):
                         lock(directory)  # refuses, and names them
-                    look(directory, identity_of(cell, replica))
+                    look(directory, identity_of(cell, replica), replayer(replica.witness))
 
     def check(self) -> None:
         """Fail if a directory is in use, is another replica's or can't be written, or if the secret is missing."""
-        self._visit(owner_of)
+        self._visit(lambda directory, identity, _: owner_of(directory, identity))
         nearest = next(path for path in (self.data.absolute(), *self.data.absolute().parents) if os.path.exists(path))
         if not nearest.is_dir() or not os.access(nearest, os.W_OK | os.X_OK):
             raise CommandFailed(f"{self.data}: {os.strerror(EACCES if nearest.is_dir() else ENOTDIR)}")
@@ -112,10 +110,10 @@ class Destination(NamedTuple):
 
     def check_older(self, instance: int) -> None:
         """Fail if a log goes beyond a backup that ends with that instance or earlier. This replays the logs."""
-        def look(directory: Directory, identity: Identity) -> None:
+        def look(directory: Directory, identity: Identity, make: MakeReplica) -> None:
             if not any(log_sets(directory).values()):
                 return
-            logs, _ = survey_all(directory, load_core("cython").Replica, owner_of(directory, identity))
+            logs, _ = survey_all(directory, make, owner_of(directory, identity))
             if (more := max((log.instances for log in logs), default=0) - instance) > RESTORE_ENTRIES:
                 raise CommandFailed(
                     f"the cell has at least {more} more instances than the backup: --discard-newer gives them up")
@@ -125,7 +123,7 @@ class Destination(NamedTuple):
     def rehearse(self, job: Restore, other_members: bool) -> None:
         """Decide as the restore would, and write nothing. Also raises Refused."""
         if self.cell is not None:
-            self._visit(partial(job.examine, make=load_core("cython").Replica))
+            self._visit(job.examine)
             for replica in () if self.replica else self.cell.replicas:
                 _note_if_empty(job, replica)
             _compare_members(job, self.cell, other_members)
@@ -140,7 +138,7 @@ def restore_one(job: Restore, size: int, cell: CellConfig, replica: ReplicaConfi
     """Restore one replica in its directory, from a backup of `size` bytes. Raises CommandFailed, ConfigError."""
     Destination(replica.data, cell, replica).check_id(job.cell_id)
     with opened(replica.data, changes=True, make=True) as directory:
-        job.examine(directory, identity_of(cell, replica), load_core("cython").Replica)
+        job.examine(directory, identity_of(cell, replica), replayer(replica.witness))
         _compare_members(job, cell, other_members)
         job.decide(whole_cell=False)
         if cell.secret is not None:
@@ -246,7 +244,7 @@ def examine_cell(job: Restore, cell: CellConfig, locks: ExitStack) -> None:
     for replica in cell.replicas:
         if not _note_if_empty(job, replica):
             directory = locks.enter_context(opened(replica.data, changes=True, make=True))
-            job.examine(directory, identity_of(cell, replica), load_core("cython").Replica)
+            job.examine(directory, identity_of(cell, replica), replayer(replica.witness))
 
 
 def _note_if_empty(job: Restore, replica: ReplicaConfig) -> bool:

@@ -10,6 +10,7 @@ import redis
 
 from ...client import code_of
 from ...client.login import Login, refusal_of
+from ...client.requests import WITNESS
 from ...host.cluster import calls
 from ...host.cluster.calls import NOT_MASTER, Refusal, View
 from ...host.cluster.census import Failure, Place, check_copies, title
@@ -143,6 +144,8 @@ class Remote(RemoteCell):
             raise CommandFailed(f"{self} refuses the user: {why}")
         if not isinstance(error, redis.ResponseError):
             return f"{address}: {trouble_text(error)}"
+        if code_of(error) == WITNESS:
+            return ""
         code = code_of(error) if code_of(error) == "TRYAGAIN" else "ERR"
         text = str(error).removeprefix(f"{code} ")
         if text.startswith("unknown command"):

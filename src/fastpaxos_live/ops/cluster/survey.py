@@ -15,7 +15,7 @@ from ...host.cluster.slots import Slots, shared
 from ...spec.cluster import CELLS_MAX
 from ...text import Address, parse_address
 from ..remote.identity import stranger
-from ..remote.query import Asker, Info, Member, find_master, members_of
+from ..remote.query import Asker, Info, Member, best_informed, find_master, members_of
 
 TIMEOUT_S = 1.0  # for each replica of another cell
 
@@ -66,7 +66,7 @@ class Reading:
     @property
     def info(self) -> Info:
         """That of the replica which knows most; empty if none has answered."""
-        return self.master or max(self.answers, key=lambda info: info["instance_applied"], default={})
+        return best_informed(self.answers)
 
     @property
     def cluster(self) -> str | None:

@@ -85,10 +85,11 @@ def _of_kinds(severity: str, **texts: list[str]) -> list[Finding]:
 def _hinted(
     rows: Sequence[dict[str, Any]], voters: Sequence[Info | None], answers: Sequence[Info], master: Info | None
 ) -> list[Finding]:
+    full = [info for info in answers if not info.get("witness")]  # only a master's limits count
     found = _of_kinds(
         health.HINT, version=hints(rows, has_master=master is not None), no_majority=loss_hints(voters, master),
         secret=secret_hints(answers),
-        unequal_files=[*settings.differences(answers), *settings.of_large_values(answers)])
+        unequal_files=[*settings.differences(full), *settings.of_large_values(full)])
     found += _of_certificates(answers)
     if master and master.get("import_following"):
         found.append(finding_of("import", health.HINT, COPYING))
@@ -245,6 +246,8 @@ def replica_row(member: Member, info: Info | None, master: Info | None) -> dict[
         "peer": member.peer,
         "admin": member.admin,
         "standing": member.standing,
+        "witness": bool(info.get("witness")) if info else member.is_witness,
+        "copy_age_s": None,
     }
     if info is None:
         keys = ("sequence_number", "epoch", "instance_committed", "instance_applied", "keys", "used_memory", "lag")
@@ -253,14 +256,16 @@ def replica_row(member: Member, info: Info | None, master: Info | None) -> dict[
     role = info["replica_role"]
     if role == "master" and info is not master:
         role = "candidate" if not info["serving"] else "replica"
+    if row["witness"] and info.get("snapshot_instance"):
+        row["copy_age_s"] = max(0, info["server_time_usec"] // 1_000_000 - info["rdb_last_save_time"])
+    has_keys = "used_memory" in info and not row["witness"]  # a replica at its client limit tells neither
     return {
         **row,
         "pid": info["process_id"],
         "role": role,
         "voting": bool(info["voting"]),
         "ready": bool(info["voting"]) and not info.get("not_ready_reason"),
-        # The answer of a replica at its client limit has neither keys nor memory.
-        "keys": sum(int(database["keys"]) for database in databases_of(info)) if "used_memory" in info else None,
+        "keys": sum(int(database["keys"]) for database in databases_of(info)) if has_keys else None,
         "used_memory": info.get("used_memory"),
         "lag": max(0, master["instance_committed"] - info["instance_applied"]) if master else None,
         "sequence_number": info["sequence_number"],

@@ -86,8 +86,9 @@ def findings_of(report: dict[str, Any]) -> list[dict[str, Any]]:
 
 
 def role_of(row: dict[str, Any]) -> str:
-    # JSON has `replica` for both.
-    return row["role"] if row["role"] != "replica" else "learner" if row.get("standing") == "learner" else "follower"
+    if row["role"] != "replica":  # which JSON has for all of these
+        return str(row["role"])
+    return "learner" if row.get("standing") == "learner" else "witness" if row.get("witness") else "follower"
 
 
 def cluster_verdict(cluster: dict[str, Any]) -> tuple[str, str]:

@@ -70,7 +70,8 @@ def is_empty(directory: Path, *ignored: str) -> bool:
 
 
 def open_cell(
-    directory: Path, replicas: int | None, port: int | None, fsync: FsyncPolicy | None, standalone: bool = False
+    directory: Path, replicas: int | None, port: int | None, fsync: FsyncPolicy | None, standalone: bool = False,
+    witness: bool = False,
 ) -> CellConfig:
     """Return the cell of that directory, and create it on first use.
 
@@ -79,8 +80,10 @@ def open_cell(
     """
     path = directory / CONFIG
     if not path.exists():
-        create_cell(directory, replicas or 3, port or PORT, fsync or FsyncPolicy("always"), standalone)
+        create_cell(directory, replicas or 3, port or PORT, fsync or FsyncPolicy("always"), standalone, witness)
     cell = load_config(path)
+    if witness and cell.full_replicas == cell.replicas:
+        raise ConfigError(f"{path} has no witness: omit --witness, or add `witness = true` to one [[replica]]")
     if cell.is_provisioned and not any(os.path.exists(replica.data / META) for replica in cell.replicas):
         raise CommandFailed(
             f"{path} is for `serve`, and no replica has data here: run `fastpaxos-live serve --config {path} "
@@ -173,7 +176,12 @@ def repair_directories(cell: CellConfig) -> None:
                 f"the machine crashed with fsync {policy}, and no log has an entry that can be read: "
                 "the cell starts empty")
             return
-        newest, chosen = max(logs, key=lambda each: each[0].rank)
+        witnesses = {replica.name for replica in cell.replicas if replica.witness}
+        newest, chosen = max(logs, key=lambda each: (each[0].rank, each[0].meta.replica not in witnesses))
+        if newest.meta.replica in witnesses:
+            raise CommandFailed(
+                f"the machine crashed with fsync {policy}, and the witness {newest.meta.replica} has the newest log: "
+                f"take `witness = true` out of {cell.path} for one start")
         go_on(chosen, newest)
         for directory in directories:
             if directory is not chosen:
@@ -201,9 +209,11 @@ def state_of(path: Path) -> str:
     return "crashed" if has_lost_unsynced(meta, kernel_boot_id()) else "sound"
 
 
-def create_cell(directory: Path, replicas: int, port: int, fsync: FsyncPolicy, standalone: bool = False) -> None:
+def create_cell(
+    directory: Path, replicas: int, port: int, fsync: FsyncPolicy, standalone: bool = False, witness: bool = False
+) -> None:
     """Write the configuration, and format each replica's directory. Raises CommandFailed."""
-    create_from(directory, config_text(replicas, port, fsync, standalone=standalone))
+    create_from(directory, config_text(replicas, port, fsync, standalone=standalone, witness=witness))
 
 
 def create_from(directory: Path, text: str) -> None:
@@ -232,15 +242,19 @@ def create_from(directory: Path, text: str) -> None:
         raise CommandFailed(str(error)) from None
 
 
-def config_text(replicas: int, port: int, fsync: FsyncPolicy, cell_id: int = 0, standalone: bool = False) -> str:
+def config_text(
+    replicas: int, port: int, fsync: FsyncPolicy, cell_id: int = 0, standalone: bool = False, witness: bool = False
+) -> str:
     """Return the configuration of a new cell, with a random id if none is given."""
     settings = {"name": "local", "id": cell_id_text(cell_id), "fsync": str(fsync)}
-    return config_with(replicas, port, settings | ({"redirect": "standalone"} if standalone else {}))
+    return config_with(replicas, port, settings | ({"redirect": "standalone"} if standalone else {}), witness)
 
 
-def config_with(replicas: int, port: int, settings: dict[str, Any]) -> str:
+def config_with(replicas: int, port: int, settings: dict[str, Any], witness: bool = False) -> str:
     cell = settings | {"secret": SECRET}
-    members = [Place(f"r{i + 1}", HOST, port + i).row() | {"data": f"r{i + 1}"} for i in range(replicas)]
+    members: list[dict[str, Any]] = [
+        Place(f"r{i + 1}", HOST, port + i).row() | {"data": f"r{i + 1}"} for i in range(replicas)]
+    members[-1] |= {"witness": True} if witness else {}
     comment = "# A local cell, created by `fastpaxos-live up`. Stop it before you edit this file.\n"
     return comment + tomli_w.dumps({"cell": cell, "replica": members})
 

@@ -32,17 +32,19 @@ from .cell import (
 HEAD = "# A local cluster, as `fastpaxos-live up` has created it. The settings are in each cell's own cell.toml.\n"
 
 
-class _Plan(Struct, forbid_unknown_fields=True):
+class _Plan(Struct, forbid_unknown_fields=True, omit_defaults=True):
     """The options of the first start. With its id, a cell whose directory is lost comes back for `cluster repair`."""
 
     replicas: Annotated[int, Meta(ge=1, le=REPLICAS_MAX)]
     port: Annotated[int, Meta(ge=1, le=PORT_MAX)]
     fsync: str
     ids: Annotated[list[Annotated[str, Meta(pattern="^0x[0-9a-f]{16}$")]], Meta(min_length=1, max_length=CELLS_MAX)]
+    witness: bool = False
 
 
 def open_cells(
-    directory: Path, cells: int | None, replicas: int | None, port: int | None, fsync: FsyncPolicy | None
+    directory: Path, cells: int | None, replicas: int | None, port: int | None, fsync: FsyncPolicy | None,
+    witness: bool = False,
 ) -> list[CellConfig]:
     """Return the cells of that directory, and create them on first use. Options and errors are as for `open_cell`."""
     path = directory / (CLUSTER if (directory / CLUSTER).exists() else CLUSTER_DRAFT)
@@ -53,7 +55,7 @@ def open_cells(
             if not is_empty(directory, f"{CLUSTER_DRAFT}.part"):
                 raise CommandFailed(f"{directory} is neither empty nor the directory of a cluster")
             ids = [cell_id_text() for _ in range(cells or 1)]
-            plan = _Plan(replicas or 3, port or PORT, str(fsync or "always"), ids)
+            plan = _Plan(replicas or 3, port or PORT, str(fsync or "always"), ids, witness)
             write(path, HEAD + msgspec.toml.encode(plan).decode())
         plan = msgspec.toml.decode(path.read_bytes(), type=_Plan)
     except OSError as error:
@@ -63,6 +65,8 @@ def open_cells(
     asked = {
         "--cells": (cells, len(plan.ids)), "--replicas": (replicas, plan.replicas), "--port": (port, plan.port),
         "--fsync": (fsync, parse_fsync(plan.fsync))}
+    if witness and not plan.witness:
+        raise ConfigError(f"{path} was created without --witness: omit the option, or choose another --data")
     for option, (wanted, planned) in asked.items():
         if wanted not in (None, planned):
             raise ConfigError(
@@ -77,5 +81,5 @@ def _open(directory: Path, plan: _Plan, at: int) -> CellConfig:
         settings = {
             "name": f"local-{at + 1}", "id": plan.ids[at], "fsync": plan.fsync, "cluster": True,
             "cells_per_machine": len(plan.ids)}
-        create_from(directory, config_with(plan.replicas, plan.port + at * plan.replicas, settings))
+        create_from(directory, config_with(plan.replicas, plan.port + at * plan.replicas, settings, plan.witness))
     return open_cell(directory, None, None, None)

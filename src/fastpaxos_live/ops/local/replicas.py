@@ -53,7 +53,7 @@ class Replicas:
         self.cell = on_this_machine(self._configured)
         self.members = [
             Member(replica.name, replica.client, str(replica.peer), str(replica.admin),
-                   "voter" if replica in self.cell.voters else "learner")
+                   "voter" if replica in self.cell.voters else "learner", replica.witness)
             for replica in self.cell.replicas
         ]  # fmt: skip
         names = {replica.name for replica in self.cell.replicas}
@@ -111,8 +111,8 @@ class Replicas:
 
     @property
     def clients(self) -> str:
-        """The client addresses, as a list for a command."""
-        return ",".join(str(replica.client) for replica in self.cell.replicas)
+        """The addresses that serve clients, as a list for a command."""
+        return ",".join(str(replica.client) for replica in self.cell.full_replicas)
 
     def has_master(self, result: dict[str, Any]) -> bool:
         """Return whether it has one. Another process may have the port of a replica that will fail for that reason."""

@@ -81,8 +81,10 @@ def transfer(cell: Remote, name: str | None, dry_run: bool) -> View:
     if name == first["master"]:
         return first
     chosen = [row for row in members.values() if name in (None, row["name"]) and row["name"] != first["master"]]
-    if not any(row["standing"] == "voter" and row["connected"] for row in chosen):
+    if not (voters := [row for row in chosen if row["standing"] == "voter" and row["connected"]]):
         raise CommandFailed(f"{name} is not a connected voter" if name else "no other voter is connected")
+    if all(row.get("witness") for row in voters):
+        raise CommandFailed(f"{voters[0]['name']} is a witness, which never leads")
     if dry_run:
         return first | {"changed": True, "master": name}  # without a name, the master chooses at the last moment
     to = () if name is None else ("TO", *parse_address(members[name]["client"]))

@@ -9,7 +9,6 @@ import tomli_w
 from ...codec.frames import members_decode
 from ...config.cell import parse_cell_id, read_tables
 from ...config.settings import ROLES
-from ...cores import load_core
 from ...disk.datadir import DataDirError, read_meta
 from ...disk.files import LostState
 from ...disk.snapshots import cell_of, handle_in
@@ -19,7 +18,7 @@ from ...peers.seats import Seat, seat_of
 from ...server.files import ReadOnlyDirectory
 from ...spec.formats import REMOVED
 from ...text import InputError, escape
-from ..backup.directories import opened
+from ..backup.directories import opened, replayer
 from ..errors import CommandFailed
 from ..files import read
 from ..local.cell import cell_id_text
@@ -61,7 +60,7 @@ def _recorded(path: Path) -> tuple[int, list[Seat]] | None:
 
 def _logged(path: Path) -> tuple[int, list[Seat]]:
     with opened(path) as directory:
-        log = survey(directory, load_core("cython").Replica)
+        log = survey(directory, replayer(is_witness=True))  # the members need no keys
     if log is None:
         raise CommandFailed(f"{path}: it has no log entries")
     return log.meta.cell_id, [*map(seat_of, members_decode(log.members))]
@@ -83,6 +82,8 @@ def toml_of(view: View, config: Path | None) -> str:
     for member in sorted(view["members"], key=lambda row: row["id"]):
         name = member["name"]
         row: dict[str, Any] = written.get(name, {}) | {key: member[key] for key in ("name", *ROLES)}
+        if member.get("witness", row.pop("witness", False)):  # stored members don't tell
+            row["witness"] = True
         text = "[[replica]]\n" + tomli_w.dumps(row | {"data": row.get("data", f"data-{name}")})
         if "data" not in row:
             text = f"{text.rstrip()}  # a guess: only its machine knows\n"

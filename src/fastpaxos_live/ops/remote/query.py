@@ -75,6 +75,7 @@ class Member(NamedTuple):
     peer: str
     admin: str
     standing: str = "voter"  # or "returning" after a recovery, or "learner"
+    is_witness: bool = False
 
     @property
     def is_voter(self) -> bool:
@@ -200,6 +201,20 @@ class Asker:
         answers = self.ask_all(members_of(info))
         return find_master([each for each in answers if each and not stranger(each, info)])
 
+    def full_replica(self, witness: Info) -> Address:
+        """Return the address of a replica with the keys, in the cell of a witness with this INFO. Raises CommandFailed.
+
+        It is the master, or else the one that has applied most.
+        """
+        members = [member for member in members_of(witness) if member.name != witness["replica"]]
+        found = {
+            member.client: info for member, info in zip(members, self.ask_all(members), strict=True)
+            if info and not info.get("witness") and not stranger(info, witness)}
+        if not found:
+            raise CommandFailed(f"{witness['replica']} is a witness, which has no keys, and no full replica answers")
+        best = best_informed([*found.values()])
+        return next(address for address, info in found.items() if info is best)
+
     def begin(self, members: Sequence[Member]) -> Future[list[Info | None]]:
         """Begin to query several replicas, as `ask_all` does."""
         return self._pool.submit(self.ask_all, members)
@@ -321,7 +336,7 @@ def info_of(status: dict[str, Any]) -> Info:
         "master": status.get("master") or "",
         "fastpaxos_version": status["version"],
     }
-    optional = ("disk_full", "disk_stalled_ms", "not_ready_reason", "host_failures_tolerated", "quorum")
+    optional = ("disk_full", "disk_stalled_ms", "not_ready_reason", "host_failures_tolerated", "quorum", "witness")
     info |= {name: status[name] for name in optional if name in status}
     for number, cause in enumerate(status.get("causes", ()), 1):
         info[f"cause{number}"] = cause | {"replicas": " ".join(cause["replicas"])}
@@ -352,8 +367,14 @@ def members_of(info: Info) -> list[Member]:
         fields = info[f"member{number}"]
         client = parse_address(str(fields["client"]))
         standing = str(fields.get("standing", "voter"))
-        members.append(Member(str(fields["name"]), client, str(fields["peer"]), str(fields["admin"]), standing))
+        members.append(Member(
+            str(fields["name"]), client, str(fields["peer"]), str(fields["admin"]), standing, "witness" in fields))
     return members
+
+
+def file_sources(master: Info) -> list[Member]:
+    """Return the members in the order in which tools read their files: followers, the master, and witnesses."""
+    return sorted(members_of(master), key=lambda member: (member.is_witness, member.name == master["replica"]))
 
 
 def causes_of(info: Info) -> list[dict[str, Any]]:
@@ -372,16 +393,23 @@ def find_master(infos: Sequence[Info]) -> Info | None:
     return max(masters, key=lambda info: info["sequence_number"], default=None)
 
 
-def answering(text: str) -> Address:
-    """Return the first address in the text at which a replica answers; a single address is not probed.
+def best_informed(infos: Sequence[Info]) -> Info:
+    """Return the master, or else the replica that has applied most; a witness knows nothing of keys or clusters."""
+    return find_master(infos) or max(
+        infos, key=lambda info: (not info.get("witness"), info["instance_applied"]), default={})
 
-    Raises InputError, CommandFailed.
+
+def answering(text: str, *, needs_keys: bool = True) -> Address:
+    """Return the first address in the text at which a replica answers. Raises InputError, CommandFailed.
+
+    With `needs_keys`, a witness only leads to a full replica, and only if no other one in the text answers.
     """
-    addresses = Login.of_environment().addresses(text)
-    if len(addresses) == 1:
-        return addresses[0]
+    addresses, witness = Login.of_environment().addresses(text), None
     with closing(Asker()) as asker:
         for address in addresses:
-            if asker.ask(address) is not None:
+            if (info := asker.ask(address)) and not (needs_keys and info.get("witness")):
                 return address
+            witness = witness or info
+        if witness:
+            return asker.full_replica(witness)
     raise CommandFailed(asker.no_answer(*addresses))

@@ -179,7 +179,7 @@ def describe(config: CellConfig, out: Path, warnings: list[str], data: list[str]
     replicas = [
         {
             "name": each.name, "client": str(each.client), "peer": str(each.peer), "admin": str(each.admin),
-            "data": directory, "command": [*serve, each.name, "--new"],
+            "data": directory, "witness": each.witness, "command": [*serve, each.name, "--new"],
             "directory": str(out / MACHINES / each.name) if _has_machines(config) else None,
         }
         for each, directory in zip(config.replicas, data, strict=True)

@@ -83,7 +83,7 @@ def _prometheus_job(example: str, cell: CellConfig) -> str:
 
 def _haproxy(example: str, cell: CellConfig) -> str:
     servers = ""
-    for replica in cell.replicas:
+    for replica in cell.full_replicas:
         elsewhere = "" if replica.admin.host == replica.client.host else f" addr {replica.admin}"
         servers += f"    server {replica.name} {replica.client}{elsewhere} port {replica.admin.port}\n"
     return re.sub(r"(?:^    server .*\n)+", lambda _: servers, example, flags=re.M)

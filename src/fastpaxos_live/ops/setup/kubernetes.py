@@ -25,17 +25,23 @@ VALUES = """\
 existingSecret: cell
 cells: {cells}
 replicas: {replicas}
-tls: {tls}
+{witness}tls: {tls}
 image:
   # .invalid is never a registry: put the name of yours here.
   repository: registry.invalid/fastpaxos-live
 """
 
 
-def pods_of(namespace: str, count: int, *, is_cluster: bool) -> list[str]:
+def pods_of(namespace: str, count: int, *, is_cluster: bool, witnesses: int = 0) -> list[str]:
     """Return the chart's pods of one cell as NAME=HOST. In a cluster, `{cell}` stands for the cell's number."""
-    names = [f"cell-{NUMBER}-{index}" if is_cluster else f"fastpaxos-{index}" for index in range(count)]
-    return [f"{name}={name}.peers.{namespace}.svc" for name in names]
+    names = [f"cell-{NUMBER}-{index}" if is_cluster else f"fastpaxos-{index}" for index in range(count - witnesses)]
+    return [f"{name}={name}.peers.{namespace}.svc" for name in names] + [
+        f"{name}={name}.witnesses.{namespace}.svc" for name in witness_pods(witnesses, is_cluster=is_cluster)]
+
+
+def witness_pods(count: int, *, is_cluster: bool) -> list[str]:
+    """Return the names of those that are witnesses."""
+    return [f"cell-{NUMBER}-" * is_cluster + f"witness-{index}" for index in range(count)]
 
 
 def service_of(namespace: str) -> str:
@@ -47,7 +53,9 @@ def write_for_chart(out: Path, cells: Sequence[CellConfig], namespace: str) -> t
     """Write the Secret, and the values unless they exist; return both paths. Raises CommandFailed, ConfigError."""
     first = cells[0]
     is_cluster = first.path.name != CONFIG
-    pods = pods_of(namespace, len(first.replicas), is_cluster=is_cluster)
+    full = len(first.full_replicas)
+    witnesses = len(first.replicas) - full
+    pods = pods_of(namespace, full + witnesses, is_cluster=is_cluster, witnesses=witnesses)
     for number, cell in enumerate(cells, 1):
         _check_fit(cell, [f"{pod.replace(NUMBER, str(number))}:{PORT}" for pod in pods])
     read_secret(out / SECRET)
@@ -64,7 +72,8 @@ def write_for_chart(out: Path, cells: Sequence[CellConfig], namespace: str) -> t
         replace_file(secret, text)
         if not os.path.lexists(values):
             tls = "true" if first.tls_dir else "false"
-            write(values, VALUES.format(cells=len(cells) if is_cluster else 0, replicas=len(pods), tls=tls))
+            witness = f"witness:\n  replicas: {witnesses}\n" if witnesses else ""
+            write(values, VALUES.format(cells=len(cells) if is_cluster else 0, replicas=full, witness=witness, tls=tls))
     except FileExistsError:
         raise CommandFailed(f"{directory} is not a directory") from None
     except OSError as error:
@@ -76,6 +85,8 @@ def _check_fit(cell: CellConfig, pods: list[str]) -> None:
     """Raise CommandFailed unless the chart's pods, each given as NAME=HOST:PORT, can run this cell."""
     if sorted(f"{replica.name}={replica.client}" for replica in cell.replicas) != pods:
         need = f"the replicas {' '.join(pods)}"
+    elif any(replica.witness != ("witness" in replica.name) for replica in cell.replicas):
+        need = "`witness = true` at the pods with that word in their names, and at no others"
     elif not all(replica.data.is_relative_to(DATA) for replica in cell.replicas):
         need = f"the data in {DATA}"
     elif [path and path.name for path in (cell.secret, cell.password_file)] != [SECRET, PASSWORD_FILE]:

@@ -9,7 +9,7 @@ from ...text import parse_address
 from ..errors import CommandFailed
 from ..migrate.write.target import Target
 from ..readers import check_level
-from ..remote.query import Asker, Info, Member, find_master, members_of
+from ..remote.query import Asker, Info, Member, file_sources, find_master
 from ..remote.retries import NotYet
 from ..words import time_text
 from .files import TIMEOUT_S, Unreadable, past_at
@@ -30,7 +30,7 @@ class LiveHistory(History):
         check_level(master)
         self.cell_id = int(master["cell_id"], 16)
         self.committed = int(master["instance_committed"])  # no later write was acknowledged before the command began
-        members = sorted(members_of(master), key=lambda member: member.name == master["replica"])  # spare the master
+        members = file_sources(master)
         with ThreadPoolExecutor(len(members)) as pool:
             answers = pool.map(lambda member: past_of(member, master, cell), members)
             found = {one.name: past for one, past in zip(members, answers, strict=True)}

@@ -340,6 +340,8 @@ class Admin(HttpServer):
             return response((200, page.HTML), allowed, request.method != "HEAD", "text/html", page.HEADERS)
         elif not has_keys:
             answer = self._answer(request.path)
+        elif is_from_memory and self.me.witness:
+            answer = 404, f"a witness has no keys in memory: use {DOWNLOAD}, or a full replica\n"
         elif is_from_memory and not (self.saving.failed and self.saving.is_disk_error):  # it holds up the others
             answer = 404, f"the disk has refused no snapshot: use BGSAVE and {DOWNLOAD}\n"
         elif all(map(self._is_own, request.authorities)):
@@ -457,14 +459,16 @@ class Admin(HttpServer):
             "cell_id": f"{self.cell.id:#018x}",
             "members": [
                 {"name": each.name, "client": str(each.client), "peer": str(each.peer), "admin": str(each.admin),
-                 "standing": STANDINGS[each.standing]}
+                 "standing": STANDINGS[each.standing], **({"witness": True} if each.witness else {})}
                 for each in replicas
             ],
             "process_id": os.getpid(),
             "uptime_in_seconds": int(time.monotonic() - self._began),
             "log_lines_dropped": lines_dropped(),
         }
-        if self._view is not None and (self.cell.cluster or self.replica.cluster_map()):
+        if self.me.witness:  # it has no map of a cluster
+            fields |= {"witness": True, "copied_at": self.saving.last if self.saving.instance else None}
+        elif self._view is not None and (self.cell.cluster or self.replica.cluster_map()):
             fields["cluster"] = cluster_status(self._view())
         return fields | {name: fields[alias] for name, alias in ALIASES.items() if alias in fields}
 

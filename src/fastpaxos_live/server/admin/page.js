@@ -144,12 +144,13 @@ function drawCauses(status) {
     element("small", "", ...withCode(cause.remedy)))));
 }
 
-function drawFigures({status, used_memory}) {
+function drawFigures({status, used_memory, time_ms}) {
+  const copied = status.copied_at ? `${age(Math.max(0, time_ms / 1000 - status.copied_at))} ago` : "none";
   const figures = {
     "Failures tolerated": `${status.failures_tolerated ?? "?"} of ${status.failures_configured}`,
     "Epoch": whole(status.epoch),
     "Committed": whole(status.instance_committed),
-    "Keys": whole(status.keys),
+    ...(status.witness ? {"Snapshot copied": copied} : {"Keys": whole(status.keys)}),
     "Memory": bytes(used_memory),
     "Clients here": whole(status.clients),
   };
@@ -175,7 +176,7 @@ function drawReplicas({status, follower_lag}) {
     const isOwn = name === status.replica;
     const ownRole = isOwn && status.role === "candidate" ? "candidate" : "follower";
     // A replica that is away follows nobody, so it only has its standing.
-    const role = standing === "voter" && tone !== "bad" ? ownRole : standing;
+    const role = standing !== "voter" ? standing : member.witness ? "witness" : tone === "bad" ? standing : ownRole;
     const isMaster = name === status.master && tone !== "bad";
     const behind = lags.get(name) ? `${counted(lags.get(name), "entry", "entries")} behind` : "no lag";
     const lag = lags.has(name) && (tone !== "bad" || lags.get(name)) ? ` · ${behind}` : "";

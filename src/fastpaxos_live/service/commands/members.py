@@ -88,6 +88,7 @@ class MemberCommands:
                 "name": seat.name,
                 **{role: getattr(seat, role) for role in ROLES},
                 "standing": STANDINGS[seat.standing],
+                "witness": seat.name in self._host.roster.witnesses,
                 "connected": is_connected,
                 "silent": bool(status["serving"] and is_connected and not is_own and peer.answered_us < lately_us),
                 "behind": behind if status["serving"] and is_connected else None,

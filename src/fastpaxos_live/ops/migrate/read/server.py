@@ -38,7 +38,7 @@ from ... import feedback
 from ...cluster.cells import REPAIR
 from ...cluster.layout import check_has_map, is_in_cluster, layout_of, only_one, owners_in, remote_of, surveyed
 from ...errors import CommandFailed
-from ...remote.query import Info, parse_info
+from ...remote.query import Asker, Info, parse_info
 from .. import compound
 from ..batch import Batch, singly
 from ..compound import Compound, Items
@@ -234,7 +234,7 @@ def reachable(url: Url) -> Url:
     first = url._replace(addresses=url.addresses[:1])
     try:
         with closing(connect(first)) as server:
-            server.info("server")
+            info: Any = server.info("server")
     except redis.AuthenticationError:
         if url.password is None and variable is not None:
             return reachable(first._replace(password=variable))
@@ -245,7 +245,19 @@ def reachable(url: Url) -> Url:
         if len(url.addresses) < 2:
             raise
         return reachable(url._replace(addresses=url.addresses[1:]))
-    return first
+    return _past_witness(first) if "fastpaxos_version" in info else first
+
+
+def _past_witness(url: Url) -> Url:
+    # Returns the URL of a full replica, if this one is of a witness. Raises CommandFailed.
+    with closing(connect(url)) as server:
+        server.set_response_callback("INFO", parse_info)
+        info: Any = server.info()
+    if not info.get("witness"):
+        return url
+    url = url._replace(scheme=url.scheme.replace("unix", "redis"), path="")
+    with closing(Asker(login=_UrlLogin(url=url))) as asker:
+        return url._replace(addresses=(asker.full_replica(info),))
 
 
 def masters_of(url: Url) -> list[Master] | None:

@@ -68,7 +68,7 @@ class Target(RemoteCell):
         with closing(Asker()) as asker:
             for address in self.candidates():
                 if (info := asker.ask(address)) and not self.stranger(address, info):
-                    self.note_members([address, *_master_first(info)])
+                    self.note_members([address] * (not info.get("witness")) + _master_first(info))
                     if find_master([info]) and info["lease_held"]:
                         return
 
@@ -134,7 +134,8 @@ class Target(RemoteCell):
 
 
 def _master_first(info: Info) -> list[Address]:
-    return [member.client for member in sorted(members_of(info), key=lambda member: member.name != info.get("master"))]
+    members = sorted(members_of(info), key=lambda member: (member.name != info.get("master"), member.is_witness))
+    return [member.client for member in members]
 
 
 def packed(entry: Entry | Compound, longest: int) -> Single | Compound:
