@@ -23,6 +23,7 @@ ERRORS = {
     "NEEDS_TLS": [NEEDS_TLS],
     "WRONG_PASSWORD": [WRONG_PASSWORD.encode()],
     "UNKNOWN_COMMAND": [unknown([b"NOTHING"])],
+    "WITNESS": [errors.ERR_WITNESS],
     "NO_MEMBER": [tunnel.NO_MEMBER.encode()],
     "NO_ROUTE": [tunnel.NO_ROUTE.encode()],
     "WITHOUT_SESSION": [errors.ERR_SESSIONS, errors.ERR_COMMAND_DENIED % (b"User a", b"fpl.session")],

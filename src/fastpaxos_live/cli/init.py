@@ -54,6 +54,12 @@ COMMENTS = {
     "cells_per_machine": "divides the default memory limits",
 }
 
+DeployOption = Annotated[bool, typer.Option(
+    "--deploy", help="Write files for systemd, containers, HAProxy, Prometheus and Grafana to DIR/deploy.")]
+WitnessOption = Annotated[list[str] | None, typer.Option(
+    metavar="NAME", help="This replica votes, but loads no keys. Repeat it for a second one. With --kubernetes, the "
+    "names are witness-0 and so on.")]
+
 
 def init(
     replicas: Annotated[list[str], typer.Argument(
@@ -76,16 +82,12 @@ def init(
     cells: Annotated[int | None, typer.Option(
         min=1, max=CELLS_MAX, help="Write cell-1.toml and so on, for a cluster of this many cells.")] = None,
     standalone: Annotated[bool, STANDALONE] = False,
-    deploy: Annotated[bool, typer.Option(
-        "--deploy", help="Write files for systemd, containers, HAProxy, Prometheus and Grafana to DIR/deploy.",
-    )] = False,
+    deploy: DeployOption = False,
     kubernetes: Annotated[str | None, typer.Option(
         metavar="NAMESPACE", help="Write a Secret and values for the Helm chart to DIR/kubernetes.")] = None,
     pods: Annotated[int | None, typer.Option(
         min=1, max=REPLICAS_MAX, help="With --kubernetes: the number of replicas in a cell. Default: 3.")] = None,
-    witness: Annotated[list[str] | None, typer.Option(
-        metavar="NAME", help="This replica votes, but loads no keys. Repeat it for a second one. With --kubernetes, "
-        "the names are witness-0 and so on.")] = None,
+    witness: WitnessOption = None,
 ) -> None:
     """Write the configuration, the secret and the password of a new cell, and print how to start it.
 
@@ -106,9 +108,7 @@ def init(
     if kubernetes is not None:
         if cells_in(out):
             return _finish(out, *_secret_alone(out, kubernetes, describes_cell), deploy=deploy, as_json=as_json)
-        if sorted(witnesses) != (names := witness_pods(len(witnesses), is_cluster=False)):
-            raise ConfigError(f"--witness: the chart's witnesses are called {', '.join(names)}")
-        witnesses = witness_pods(len(witnesses), is_cluster=cells is not None)
+        witnesses = _as_pods(witnesses, is_cluster=cells is not None)
         replicas, data = pods_of(kubernetes, pods or 3, is_cluster=cells is not None, witnesses=len(witnesses)), DATA
     aliases = [service_of(kubernetes)] if kubernetes else []
     if not replicas:
@@ -141,6 +141,12 @@ def _check_kubernetes(namespace: str | None, pods: int | None, *, conflicts: boo
         raise ConfigError(f"--kubernetes {quoted(namespace)}: a namespace has 1 to 63 of a-z, 0-9 and inner `-`")
     elif conflicts:
         raise typer.BadParameter("--kubernetes takes no NAME=HOST, --data, --listen or --no-password")
+
+
+def _as_pods(witnesses: list[str], *, is_cluster: bool) -> list[str]:
+    if sorted(witnesses) != (names := witness_pods(len(witnesses), is_cluster=False)):
+        raise ConfigError(f"--witness: the chart's witnesses are called {', '.join(names)}")
+    return witness_pods(len(witnesses), is_cluster=is_cluster)
 
 
 def _check_cluster(cell_id: str | None, standalone: bool) -> None:

@@ -54,7 +54,8 @@ SecretOption = Annotated[Path | None, typer.Option(
     help="The file with the cell's secret, in place of the configured one.")]
 PasswordOption = Annotated[Path | None, typer.Option(
     help="The file with the cell's password, in place of the configured one.")]
-
+CoreOption = Annotated[Core | None, typer.Option(
+    help="The core to run. Default: [cell] core, FASTPAXOS_CORE, or cython.")]
 WitnessOption = Annotated[bool, typer.Option(
     "--witness", help="Vote and keep the usual files, but load no keys, and never lead; as `witness = true` does.")]
 
@@ -76,9 +77,7 @@ def serve(
             'command line, unless the file has bootstrap = "majority".',
         ),
     ] = False,
-    core: Annotated[
-        Core | None, typer.Option(help="The core to run. Default: [cell] core, FASTPAXOS_CORE, or cython.")
-    ] = None,
+    core: CoreOption = None,
     log_level: Annotated[
         LogLevel,
         typer.Option(

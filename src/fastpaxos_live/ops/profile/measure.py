@@ -91,7 +91,7 @@ def follower_process(addresses: str | list[Address]) -> tuple[str, int]:
     """Return the name and the id of the process of a follower that runs here. Raises CommandFailed."""
     found = _report(addresses)
     for row in found["replicas"]:
-        if row["name"] != found["master"] and row["pid"] is not None:
+        if row["name"] != found["master"] and row["pid"] is not None and not row["witness"]:
             with suppress(CommandFailed):
                 check_process(row["pid"], parse_address(row["admin"]))
                 return row["name"], int(row["pid"])
@@ -133,7 +133,7 @@ def measure(
         rows = [row for row in before["replicas"] if row["role"] != "down"]
         if not rows:
             raise Delayed(f"no replica answers at the cell's own addresses: {before['problems'][0]}")
-        rows.sort(key=lambda row: row["role"] != "master")
+        rows.sort(key=lambda row: (row["role"] != "master", row["witness"]))  # the second stands for the followers
         pid = master_process(addresses) if flame else 0
         first = [read(row["admin"], login) for row in rows]
         if flame is None:
