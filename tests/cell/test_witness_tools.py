@@ -90,16 +90,20 @@ def test_init_marks_the_witness_and_keeps_it_from_clients(tmp_path: Path, tool: 
     values, last = yaml.safe_load((tmp_path / "b/kubernetes/values.yaml").read_text()), tmp_path / "b/cell-3.toml"
     assert (values["replicas"], values["witness"], load_config(last).prefer) == (2, {"replicas": 1}, "cell-3-0")
     assert [each.client.host for each in load_config(last).replicas if each.witness] == [
-        "cell-3-witness-0.witnesses.shop.svc"]
+        "cell-3-witness-0.witnesses.shop.svc"
+    ]
 
 
-@pytest.mark.parametrize(("line", "message"), [
-    ("init a=db1 b=db2 c=db3 --witness b,c --out", "fewer than a majority"),
-    ("init a=db1 b=db2 c=db3 --witness d --out", "no replica is called 'd'"),
-    ("init --kubernetes shop --witness witness-0 --witness witness-1 --out", "fewer than a majority"),
-    ("init --kubernetes shop --witness w --out", "are called witness-0"),
-    ("up --witness --replicas 1 --data", "fewer than a majority"),
-])
+@pytest.mark.parametrize(
+    ("line", "message"),
+    [
+        ("init a=db1 b=db2 c=db3 --witness b,c --out", "fewer than a majority"),
+        ("init a=db1 b=db2 c=db3 --witness d --out", "no replica is called 'd'"),
+        ("init --kubernetes shop --witness witness-0 --witness witness-1 --out", "fewer than a majority"),
+        ("init --kubernetes shop --witness w --out", "are called witness-0"),
+        ("up --witness --replicas 1 --data", "fewer than a majority"),
+    ],
+)
 def test_a_wrong_witness_is_refused_before_any_file_is_written(
     tmp_path: Path, capsys: pytest.CaptureFixture[str], line: str, message: str
 ) -> None:
@@ -117,13 +121,19 @@ def test_reports_show_the_witness_and_blame_it_for_nothing(shared: Cell, tool: T
     report = tool.json("status", "--wait", WAIT_S, witness)
     assert (report["problems"], report["hints"], report["failures_tolerated"]) == ([], [], 1)
     assert [(row["witness"], row["keys"] is None, row["copy_age_s"] is None) for row in report["replicas"]] == [
-        (False, False, True), (False, False, True), (True, True, False)]
+        (False, False, True),
+        (False, False, True),
+        (True, True, False),
+    ]
     assert re.search(rf"^{name} .* witness .* ago$", tool("status", witness), re.M)
     doctor = json.loads(run_apart("doctor", "--json", witness).stdout)
     assert {check["name"] for check in doctor["checks"] if check["result"] == "failed"} <= {"hosts", "disks"}
     assert re.search(rf"^{name} .*, witness", tool("member", "list", witness), re.M)
     assert [row.get("witness") for row in tomllib.loads(tool("member", "list", witness, "--toml"))["replica"]] == [
-        None, None, True]
+        None,
+        None,
+        True,
+    ]
     assert_one_line(run_apart("member", "transfer", witness, name, "--dry-run"), 1, "witness")
     with urlopen(f"http://{report['replicas'][2]['admin']}/status") as reply:
         assert json.load(reply)["copied_at"]
@@ -178,11 +188,18 @@ def watched(client: Any) -> Any:
 
 
 @pytest.mark.long
-@pytest.mark.parametrize("add", [
-    lambda client: client.incr("n"), lambda client: client.eval("return redis.call('incr', KEYS[1])", 1, "n"),
-    lambda client: client.pipeline().incr("n").execute()[0], transaction, watched,
-    lambda client: selecting(client, True), lambda client: selecting(client, False),
-])
+@pytest.mark.parametrize(
+    "add",
+    [
+        lambda client: client.incr("n"),
+        lambda client: client.eval("return redis.call('incr', KEYS[1])", 1, "n"),
+        lambda client: client.pipeline().incr("n").execute()[0],
+        transaction,
+        watched,
+        lambda client: selecting(client, True),
+        lambda client: selecting(client, False),
+    ],
+)
 def test_a_client_leaves_a_witness_and_executes_once(shared: Cell, add: Any) -> None:
     with Client(at(shared, W)) as client:
         client.delete("n")
@@ -259,8 +276,17 @@ def test_up_runs_a_witness_that_follows_a_restore_of_the_others(tmp_path: Path, 
     for names in ("r1", "r2"), ("r1", "r2", "r3"):  # the chart restores no witness
         generation = 10**13 + len(names)
         for name in names:
-            tool("restore", file, "--config", data / "cell.toml", "--name", name, "--discard-newer",
-                 "--generation", generation)
+            tool(
+                "restore",
+                file,
+                "--config",
+                data / "cell.toml",
+                "--name",
+                name,
+                "--discard-newer",
+                "--generation",
+                generation,
+            )
         with up() as client:
             assert client.getset("k", "new") == b"old"
 

@@ -14,7 +14,7 @@ from fastpaxos_live.testing import Cell
 def test_a_checkout_that_is_not_built_says_what_to_run(tmp_path: Path) -> None:
     built = shutil.ignore_patterns("generated", "*.so")
     shutil.copytree(ROOT / "src/fastpaxos_live", tmp_path / "fastpaxos_live", ignore=built)
-    command = [sys.executable, "-m", "fastpaxos_live", "--help"]
+    command = [sys.executable, "-m", "fastpaxos_live", "sim"]
     assert_one_line(subprocess.run(command, capture_output=True, text=True, cwd=tmp_path), 1, "make build")
 
 

@@ -115,7 +115,8 @@ def test_a_witness_shares_the_budget_and_serves_no_clients(cells: int, full: str
     assert witness not in selected(objects, {"matchLabels": services["client"]["selector"]})
     assert witness in selected(objects, {"matchLabels": services[sets[witness]["serviceName"]]["selector"]})
     for name, count, strategy, nodes, memory in (
-        (full, 2, "RollingUpdate", {"size": "large"}, "1Gi"), (witness, 1, "OnDelete", {"pool": "small"}, "256Mi"),
+        (full, 2, "RollingUpdate", {"size": "large"}, "1Gi"),
+        (witness, 1, "OnDelete", {"pool": "small"}, "256Mi"),
     ):
         spec, pod = sets[name], sets[name]["template"]["spec"]
         assert (spec["replicas"], spec["updateStrategy"]["type"], pod["nodeSelector"]) == (count, strategy, nodes)

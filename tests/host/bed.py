@@ -25,6 +25,7 @@ class Bed:
         self.runtime = VirtualRuntime(self, self, Random(1), self.logged.append)
         self.context = Context(
             self.runtime, HostLimits(**limits), replica, data_dir, storage, (1, 2), lambda: None, self.verdicts.append)
+        self.context.roster = SimpleNamespace(witness_ids=frozenset())
 
     def at(self, time, call, *arguments):
         heappush(self._events, (max(time, self.now), next(self._order), call, arguments))

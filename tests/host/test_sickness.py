@@ -25,7 +25,8 @@ CASES = {  # the master's view, its fit peers, the peers that hear only the mast
 def test_the_successor_has_a_fit_majority(reign, fit, apart, successor):
     peers = {id: Facts(id, hears=(1,) if id in apart else tuple({*FIVE} - {id, *apart})) for id in fit}
     peers = {id: replace(facts, is_rebuilding=bool(reign) and id not in reign.active) for id, facts in peers.items()}
-    assert _successor(Facts(1, reign=reign, fit=fit), peers) == successor
+    assert _successor(Facts(1, reign=reign, fit=fit), peers, frozenset()) == successor
+    assert _successor(Facts(1, reign=reign, fit=fit), peers, frozenset([successor])) != successor or not successor
 
 
 def test_a_calm_watch_has_few_timers_until_one_is_late():

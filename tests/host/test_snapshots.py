@@ -1,5 +1,6 @@
 """Snapshots begin when they are due, and end under any load."""
 
+from contextlib import suppress
 from itertools import count
 from types import SimpleNamespace
 
@@ -8,8 +9,9 @@ from tests.host.bed import COMPLETE_S, WALL_MS, Bed
 from tests.kit.hand import Cell
 
 from fastpaxos_live.disk.compaction import Beginning
+from fastpaxos_live.disk.files import ARRIVING
 from fastpaxos_live.disk.groups import members_value
-from fastpaxos_live.disk.snapshots import Handle, SnapshotWriter, snapshots
+from fastpaxos_live.disk.snapshots import BadSnapshot, Handle, SnapshotWriter, snapshot_name, snapshots
 from fastpaxos_live.host.headroom import Headroom
 from fastpaxos_live.host.saving import Saving
 from fastpaxos_live.host.snapshot_files import SnapshotFiles
@@ -38,14 +40,16 @@ class Taker(Bed):
         self.replica.status = lambda: status() | self.shown
         self.replica.send_part = lambda *_: True
         self.change(1)
-        meta = SimpleNamespace(cell_id=CELL, lease_us=1 << 40, begins=Beginning(instance=1 << 40))
+        meta = SimpleNamespace(cell_id=CELL, replica_id=1, lease_us=1 << 40, begins=Beginning(instance=1 << 40))
         data_dir = SimpleNamespace(directory=disk or Disk("r1"), meta=meta, keep_newest=bool, aside=False)
         storage = SimpleNamespace(directory=data_dir.directory, segment_bytes=1 << 30, first=0)
         super().__init__(self.replica, data_dir, storage, **limits)
         self.pinned, self.turns = set(), Turns(self.context)
-        files = SnapshotFiles(self.context, self.pinned.copy)
+        files = self.files = SnapshotFiles(self.context, self.pinned.copy)
         headroom = Headroom(self.context, files.written, lambda _: None)
-        Snapshots(self.context, files, self.turns, self.saving, headroom).start()
+        self.witnesses = frozenset()
+        health = SimpleNamespace(witnesses=lambda: self.witnesses, peer_facts=dict)
+        Snapshots(self.context, files, self.turns, self.saving, headroom, health).start()
 
     def change(self, keys):
         number = next(self.rounds)
@@ -165,6 +169,36 @@ def test_a_snapshot_waits_until_a_peer_has_the_same_state(same_us, full, doubted
     taker.replica.checks = lambda: {"same_us": same_us, "doubted": doubted}
     taker.take()
     assert (taker.saving.taken, len(snapshots(taker.disk))) == (taken, taken)
+
+
+@pytest.mark.parametrize(("linked", "same_us", "differed_us", "taken"), [
+    ([3], 0, 0, 1), ([2, 3], 0, 0, 1), ([3], -1, -2, 1), ([3], -2, -1, 0), ([2], 0, 0, 0),
+])  # fmt: skip
+def test_beside_a_witness_a_snapshot_needs_no_confirmation_unless_a_peer_has_last_differed(
+    linked, same_us, differed_us, taken
+):
+    taker = Taker(confirm_s=0.1)
+    taker.witnesses = frozenset([3])
+    taker.shown |= {"quorum": 2, "linked": linked}
+    taker.replica.checks = lambda: {"same_us": same_us, "differed_us": differed_us, "doubted": 0}
+    taker.take()
+    assert taker.saving.taken == taken
+
+
+@pytest.mark.parametrize(("error", "is_durable"), [(0, True), (1, True), (0, False)])
+def test_a_copy_gets_its_name_only_if_the_log_leads_to_it(error, is_durable):
+    taker = Taker()
+    taker.replica.keeps = lambda instance: is_durable
+    instance, history, *rest = taker.replica.begin_snapshot()
+    taker.replica.end_snapshot()
+    taker.disk.put(snapshot_name(instance) + ARRIVING, b"")
+
+    async def adopt():
+        with suppress(BadSnapshot):
+            await taker.files.adopt(Handle(instance, history ^ error, *rest, b""), 0)
+
+    taker.complete(adopt)
+    assert snapshots(taker.disk) == [instance] * (is_durable and not error)
 
 
 @pytest.mark.parametrize("operation", ["create", "write", "sync", "read", "rename"])

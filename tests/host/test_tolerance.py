@@ -145,6 +145,11 @@ def test_two_that_are_not_neighbours_may_both_be_needed() -> None:
     assert survived([[id] for id in range(1, 6)], set(combinations(range(2, 6), 2)), 3) == 0
 
 
+def test_the_replica_that_reaches_a_majority_must_not_be_a_witness():
+    units, cut = [[id] for id in range(1, 6)], {(1, 2), (1, 3), (2, 3)}
+    assert (survived(units, cut, 3), survived(units, cut, 3, witnesses=[4, 5])) == (1, 0)
+
+
 def test_a_master_with_a_full_disk_commits_nothing() -> None:
     assert Known(5).set(1, is_disk_full=True).at(2).tolerated == 0
 

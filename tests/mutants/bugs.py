@@ -24,6 +24,7 @@ from fastpaxos_live.mutants import (
     in_service,
     in_slips,
     in_store,
+    in_witness,
     specification,
 )
 from fastpaxos_live.mutants.core_mutant import SPEC, Mutant
@@ -89,6 +90,7 @@ UNSIMULATED = {
     # These need a long entry, and an election within its lease.
     "the timer of arriving bytes replaces the grant",
     "a master reads while its entry is being taken",
+    "a witness takes over",  # a master would have to forget who is one
 }
 
 # Exceptions that they raise before any check finds them.
@@ -104,7 +106,7 @@ IN_CODE = tuple(
     one for part in (
         in_log, in_catchup, in_store, in_replica, in_host, in_disk, in_levels, in_follower_reads, in_health, in_members,
         in_scripts, in_feed, in_pushes, in_collections, in_slips, in_failover, in_cluster, in_repairs, in_service,
-        in_proxy)
+        in_proxy, in_witness)
     for one in part.MUTANTS)
 AROUND = tuple(one for one in IN_CODE if one.name not in SCENARIO_OF)
 

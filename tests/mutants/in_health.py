@@ -15,7 +15,7 @@ MUTANTS = (
     ),
     Mutant(
         "count the configured voters", "host/tolerance",
-        "return survived([[id] for id in sound], cut, quorum), of_hosts",
+        "return survived([[id] for id in sound], cut, quorum, witnesses), of_hosts",
         "return survived([[id] for id in reign.voters], cut, quorum), of_hosts",
         "masked",
     ),

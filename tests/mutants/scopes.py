@@ -27,6 +27,7 @@ SCOPE_OF = {
     "the grants are released before the reign has ended": "hand-over",
     "the grants are released when a hand-over begins": "hand-over",
     "the release of an older number ends a newer grant": "hand-over, elected again",
+    "a witness takes over": "hand-over, witness",
     "a token names a replica, and no number": "token, elected again",
     "a token ends a grant at once, though the master has lent": "token and sub-lease",
     "a boost goes on after a foreign entry": "boost",

@@ -163,6 +163,7 @@ MUTANTS = (
         "the grants are released before the reign has ended", "handover",
         "        send(me, Lost())\n", "        send(me, Stay())\n",
     ),
+    SpecMutant("a witness takes over", "handover", "when(not WITNESS, h.free(m),", "when(h.free(m),"),
     SpecMutant(
         "the grants are released when a hand-over begins", "handover",
         'become("leaving")', 'become("leaving"); send(OTHERS, Release(own.reign.number, own.acceptor.chosen, me))',

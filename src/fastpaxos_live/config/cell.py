@@ -395,7 +395,8 @@ def parse_replica(row: Any, number: int, base: Path, lenient: bool = False, list
             found = parse_listen(listen, announced.port, "[cell] listen", with_ports=False)
         if found:
             listening[role] = found
-    return ReplicaConfig(id=number, name=entry.name, data=data, listen=listening, witness=entry.witness, **addresses)
+    return ReplicaConfig(
+        id=number, name=entry.name, data=data, listen=listening, standing=VOTER, witness=entry.witness, **addresses)
 
 
 def parse_listen(text: str, port: int, where: str, *, with_ports: bool) -> tuple[Address, ...]:

@@ -18,8 +18,10 @@ def with_seats(
     replicas = filter(None, (_seated(seat, written.get(seat.name)) for seat in seats))
     if witnesses is not None:
         return replace(
-            config, replicas=tuple(replace(each, witness=each.name in witnesses) for each in replicas),
-            is_managed=is_managed)
+            config,
+            replicas=tuple(replace(each, witness=each.name in witnesses) for each in replicas),
+            is_managed=is_managed,
+        )
     return replace(config, replicas=tuple(replicas), is_managed=is_managed)
 
 

@@ -81,6 +81,7 @@ class Health:
         self.login = 0
         self.wanted: Wanted | None = None
         self.saved: Callable[[], Saved | None] = lambda: None
+        self.on_wanted: Callable[[], None] = lambda: None  # a witness asks for a snapshot
         self.on_master_login: Callable[[int], None] = lambda login: None  # gets that field of the master, or 0
         self._starvation, self.timekeeper = Starvation(context.limits), Timekeeper(context)
         self._sickness, self._link_speed = Sickness(context), LinkSpeed(context)
@@ -267,6 +268,8 @@ class Health:
             self.timekeeper.on_facts(facts, now, round_trip_us)
             self._link_speed.note_echo(peer, made_after, now - held_us)
         self.has_sentinels |= facts.has_sentinels
+        if facts.wanted is not None:
+            self.on_wanted()
         # A new link needs an echo each way before it counts. The limit ends an exchange that is too slow for that.
         if facts.wants_echo or (not was_fresh if is_fresh else now >= contact.replied_at + self._period_us):
             contact.replied_at = now

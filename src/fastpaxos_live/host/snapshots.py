@@ -121,6 +121,7 @@ class Snapshots:
         self._health, health.saved = health, self._saved
         self._is_ordered = False  # a witness waits for the snapshot under way
         self._woken = Event()
+        health.on_wanted = self._woken.set
         self._cure: _Cure | None = None  # that the healer waits for
         self._curing: Damaged | None = None  # that the snapshot under way replaces
         runtime, directory = context.runtime, context.data_dir.directory
@@ -234,8 +235,10 @@ class Snapshots:
 
     def _is_wanted(self) -> bool:
         # Whether a witness asks for a snapshot that this replica can take.
-        own, newest, delivered = self._context.data_dir.meta.replica_id, self._saving.instance, self._replica.delivered()
-        orders = (facts.wanted for facts in self._health.peer_facts().values()) if self._health.witnesses() else ()
+        if not self._health.witnesses():
+            return False
+        own, newest = self._context.data_dir.meta.replica_id, self._saving.instance
+        orders, delivered = (facts.wanted for facts in self._health.peer_facts().values()), self._replica.delivered()
         return any(each is not None and each.peer == own and newest < each.instance <= delivered for each in orders)
 
     def _is_due(self, times: int = 1) -> bool:
@@ -438,8 +441,8 @@ class Snapshots:
             await sleep(self._limits.poll_s)
 
     def _is_witnessed(self, checks: Checks, *, is_late: bool) -> bool:
-        # With a witness, a cell goes on while no other store can confirm anything, and it must compact meanwhile. A doubt
-        # lapses when its peer leaves, so only a later match clears this replica.
+        # With a witness, a cell goes on while no other store can confirm anything, and it must compact meanwhile.
+        # A doubt lapses when its peer leaves, so only a later match clears this replica.
         status, witnesses = self._replica.status(), self._health.witnesses()
         if witnesses.isdisjoint(status["linked"]) or checks["differed_us"] > checks["same_us"] or checks["doubted"]:
             return False

@@ -150,6 +150,8 @@ class Transfers:
     def copying(self, source: int) -> Iterator[Copy]:
         """Fetch a peer's newest snapshot. If the log has not come that far by then, it is installed instead."""
         copy = self._copy = Copy(source, self._context.now())
+        if not self._arrived and copy.heard_at >= self._asked_at:  # else `_watch` asks later
+            self._ask()
         try:
             yield copy
         finally:
@@ -158,8 +160,8 @@ class Transfers:
 
     def is_stalled(self) -> bool:
         """Return whether the copy under way has got no part for long."""
-        is_late = self._copy is not None and self._context.now() > self._copy.heard_at + 2 * self._limits.transfer_retry_s
-        return is_late and not self._arrived
+        since = self._context.now() - 2 * self._limits.transfer_retry_s
+        return self._copy is not None and self._copy.heard_at < since and not self._arrived
 
     def on_frame(self, peer: int, type: int, part: Part) -> None:
         """Take a peer's request for a part, or a part."""

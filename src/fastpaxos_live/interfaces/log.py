@@ -316,7 +316,7 @@ class LogInterface(Protocol):
         """Note the highest level of a peer's program, after each handshake. `feed_peer` refuses one that is too low."""
 
     def meet_witness(self, peer: int, is_witness: bool) -> None:
-        """Note whether a peer is a witness, after each handshake. Only the speed of elections and checks depends on it."""
+        """Note whether a peer is a witness, after each handshake. No promise or vote depends on it."""
 
     def raise_level(self) -> list[int]:
         """Begin to raise the cell to the highest level of this program, and return [].

@@ -344,8 +344,7 @@ class Process:
                 certificates=certificates, busy_ms=config.limits.busy_ms)
         except OSError as error:
             raise ServeError(error.strerror or str(error)) from None
-        # Only the death of a master is worth a token.
-        self.links.use_tokens(self._on_death, (lambda _: None) if host.is_witness else self._watcher.set_endpoints)
+        self.links.use_tokens(self._on_death, None if host.is_witness else self._watcher.set_endpoints)
 
         def on_divergence(master: int, instance: int) -> None:
             host.fail(LogDiverged(me.name, service.cell.config.name_of(master), instance, str(me.data)))

@@ -343,7 +343,8 @@ class Service:
 
     def _follow_members(self) -> None:
         roster = self._host.roster
-        config = with_seats(self._config, roster.seats.values(), is_managed=roster.is_managed, witnesses=roster.witnesses)
+        seats = roster.seats.values()
+        config = with_seats(self._config, seats, is_managed=roster.is_managed, witnesses=roster.witnesses)
         self.cell.follow(config)
         for member in config.replicas:
             self._host.context.replica.set_address(member.id, f"{member.client.host}:{member.client.port}")

@@ -9,8 +9,8 @@ from .cell import Cell
 # Commands with all their subcommands, and single subcommands. The core refuses each request about keys itself.
 _ANSWERED = frozenset(
     """acl auth bgrewriteaof bgsave client command config debug exec failover fpl.config fpl.member fpl.proxy|master
-    fpl.tunnel fpl.upgrade hello info lastsave latency lolwut memory module monitor ping punsubscribe quit reset role
-    save sentinel shutdown slowlog time unsubscribe""".split()
+    fpl.tunnel fpl.upgrade hello info lastsave latency lolwut memory module monitor ping punsubscribe quit readonly
+    readwrite reset role save sentinel shutdown slowlog time unsubscribe""".split()
 )
 _BUT = "client|tracking"
 

@@ -276,11 +276,10 @@ cdef void replica_deliver(void *self, uint64_t instance, const char *value, size
     feed_begin_entry(&replica.dbs.shared.feed, instance)
     replica.counts.expired += db_expire(&replica.dbs, replica.time_ms)
     log_lap(&replica.log, DOING_APPLY, 0, 0)
-    if b != NULL:
-        if b.instance == instance:
-            replica.in_flight[instance % SLOTS] = NULL
-        else:
-            b = NULL
+    if b != NULL and b.instance == instance:
+        replica.in_flight[instance % SLOTS] = NULL
+    else:
+        b = NULL
     if v.kind == EPOCH:
         replica_open_epoch(replica, value, size)
     elif v.kind == MEMBERS:

@@ -36,7 +36,8 @@ def pods_of(namespace: str, count: int, *, is_cluster: bool, witnesses: int = 0)
     """Return the chart's pods of one cell as NAME=HOST. In a cluster, `{cell}` stands for the cell's number."""
     names = [f"cell-{NUMBER}-{index}" if is_cluster else f"fastpaxos-{index}" for index in range(count - witnesses)]
     return [f"{name}={name}.peers.{namespace}.svc" for name in names] + [
-        f"{name}={name}.witnesses.{namespace}.svc" for name in witness_pods(witnesses, is_cluster=is_cluster)]
+        f"{name}={name}.witnesses.{namespace}.svc" for name in witness_pods(witnesses, is_cluster=is_cluster)
+    ]
 
 
 def witness_pods(count: int, *, is_cluster: bool) -> list[str]:

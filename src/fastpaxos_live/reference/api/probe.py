@@ -68,7 +68,7 @@ class LogSteps:
         """Accept instances from 1 on; return (accepted up to, chosen up to, number of actions)."""
         machines = Machines(
             None, 3, me=2, lease_grant=0, silence=0, lease_master=0, heartbeat_period=0, boost_period=0, resend=0,
-            patience=0, give_up=0, slots=0, slots_for_epoch=0, sub_lease=0, sub_lease_wait=0,
+            patience=0, give_up=0, slots=0, slots_for_epoch=0, sub_lease=0, sub_lease_wait=0, witness=0,
         )
         actions = 0
         for i in range(1, count + 1):

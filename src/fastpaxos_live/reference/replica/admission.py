@@ -26,7 +26,6 @@ from ...codec.slots import slot
 from ...interfaces import CROWDED, UNTAKEN
 from ...spec import refusals
 from ...spec.errors import (
-    ERR_WITNESS,
     ERR_COST,
     ERR_EXEC_MEMORY,
     ERR_HUGE,
@@ -39,6 +38,7 @@ from ...spec.errors import (
     ERR_REPLICA,
     ERR_STILL_MOVING,
     ERR_TOO_LARGE,
+    ERR_WITNESS,
 )
 from ...spec.eviction import EVICT_ROOM_SHARE
 from ...spec.formats import HEADER_BYTES, ITEM_BYTES

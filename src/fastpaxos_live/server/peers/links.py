@@ -121,9 +121,9 @@ class Links:
         self.listener = Listener(loop, listen or addresses[own], self._on_socket, ACCEPTS_MAX)
 
     def use_tokens(
-        self, on_death: Callable[[int, int], None], on_endpoints: Callable[[int, list[Endpoint]], None]
+        self, on_death: Callable[[int, int], None], on_endpoints: Callable[[int, list[Endpoint]], None] | None
     ) -> None:
-        """Report the deaths that tokens prove, and where each peer would take the token of this process."""
+        """Report the deaths that tokens prove, and where each peer would take this process's token, if it may lead."""
         self._on_death, self._on_endpoints = on_death, on_endpoints
 
     def start(self) -> None:

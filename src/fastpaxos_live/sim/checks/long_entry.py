@@ -75,4 +75,7 @@ def _is_done(voters: list[Node], wanted: bytes | None) -> bool:
     if master is None or any(node.replica is None for node in voters):
         return False
     value = wanted or master.replica.get(KEY)
-    return all(node.replica.get(KEY) == value for node in voters)
+    applied = master.replica.delivered()
+    return all(
+        node.replica.delivered() >= applied if node.is_witness else node.replica.get(KEY) == value for node in voters
+    )

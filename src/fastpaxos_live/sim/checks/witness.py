@@ -20,6 +20,9 @@ class _Bytes:
     def pread(self, size: int, offset: int) -> bytes:
         return self._data[offset : offset + size]
 
+    def close(self) -> None:
+        pass
+
 
 def check_handed_out(check: CellCheck, replica: int, disk: Disk, cell_id: int, compacted: int) -> None:
     """Check that a replica has a whole snapshot of the entries that its log no longer has. Raises Violation."""

@@ -74,7 +74,8 @@ def transfer(ctx: FaultContext) -> str | None:
     """Hand over in a healthy cell. Without other faults, that must succeed."""
     if (master := _healthy_master(ctx)) is None or not ctx.others(master):
         return None
-    context, to = master.host.context, ctx.random.choice((0, ctx.random.choice(ctx.others(master)).id))
+    others = [node for node in ctx.others(master) if not node.may_be_witness] or ctx.others(master)
+    context, to = master.host.context, ctx.random.choice((0, ctx.random.choice(others).id))
 
     async def attempts() -> int:
         try:

@@ -1187,10 +1187,24 @@ def moves_plan(random: Draws) -> Plan:
 
 
 @by_name
+def copies_plan(random: Draws) -> Plan:
+    """Draw a plan in which a witness copies snapshots all the time: disks fill up, or settings and clocks change."""
+    witnesses = (random["witness"].randint(1, 3),)
+    if random.happens("small disks", 0.3):
+        return replace(small_disk_plan(random), witnesses=witnesses)
+    faults = {"retune": 300_000, "walls_set": 1_500_000, "power_retuned": 800_000, "crash": 500_000}
+    return replace(
+        compaction_plan(random), replicas=3, drift_ppm=(0,) * 3, wall_offset_ms=(-3_600_000,) * 3, lossy=False,
+        witnesses=witnesses, segment_bytes=4096, snapshots_kept=random["kept"].choice((1, 2)),
+        faults=faults | {"disk_hang": 800_000, "disk_full": 1_500_000})
+
+
+@by_name
 def witness_plan(random: Draws) -> Plan:
     """Draw another plan, and make witnesses of some of its founders."""
     plans = (
-        *[draw_plan] * 6, *[snapshots_plan] * 2, compaction_plan, small_disk_plan, disk_plan, disk_full_plan, lossy_plan,
+        *[draw_plan] * 6, *[copies_plan] * 2, snapshots_plan,
+        compaction_plan, small_disk_plan, disk_plan, disk_full_plan, lossy_plan,
         bit_rot_plan, lost_snapshot_plan, hand_over_plan, pushes_plan, settings_plan, stepping_plan, blackout_plan,
         members_plan, runbook_plan, divergence_plan, partitions_plan, proxy_plan, service_plan, sub_leases_plan,
     )  # fmt: skip
@@ -1221,5 +1235,5 @@ PLANS.update((draw.__name__.removesuffix("_plan"), draw) for draw in (
     long_steps_plan, troubled_long_steps_plan, script_reads_plan, eviction_plan, cluster_plan, moves_plan,
     stepping_plan, troubled_moves_plan, uncopied_clocks_plan, repairs_plan, settings_plan, blackout_plan,
     remedies_plan, service_plan, trials_plan, syncs_plan, tight_cache_plan, zeroes_plan, late_wait_plan,
-    long_entries_plan, lying_disk_plan, witness_plan,
+    long_entries_plan, lying_disk_plan, witness_plan, copies_plan,
 ))  # fmt: skip

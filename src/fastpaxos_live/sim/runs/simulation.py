@@ -592,7 +592,8 @@ class SecondPhase(Simulation):
         plan = replace(
             first.plan, faults={"crash": 4 * first.plan.lease_us, **faults}, drift_ppm=(0,) * replicas,
             wall_offset_ms=(ahead_ms,) * replicas, program_level=max(first.plan.program_level, restart.level), slips=0,
-            long_entry=False, witnesses=tuple(id for id in first.plan.witnesses if id in restart.stale or not restart.stale))
+            long_entry=False,  # a recovered witness has to start as a full replica
+            witnesses=tuple(id for id in first.plan.witnesses if id in restart.stale or not restart.stale))
         super().__init__(first.seed, first.core, SECOND_PHASE_S, draw=lambda _: plan)
 
     def _build(self, takes: Callable[[str], bool] | None) -> None:
