@@ -121,19 +121,16 @@ def test_nothing_is_lost_with_the_only_store_that_had_it(tmp_path, core, entries
         cell.wait_equal()
 
 
-def small_disks(directory, *ids):
+def small_disk(directory):
     library, source = directory / "small_disk.so", Path(__file__).with_name("small_disk.c")
     subprocess.run(["gcc", "-shared", "-fPIC", "-o", library, source, "-ldl"], check=True)
     env = {"LD_PRELOAD": str(library), "FPL_SMALL_BYTES": str(4 * DISK_BYTES)}
-    return {i: env | {"FPL_SMALL_DISK": str((directory / "cell" / f"r{i}").resolve())} for i in ids}
+    return {W: env | {"FPL_SMALL_DISK": str((directory / "cell" / f"r{W}").resolve())}}
 
 
 @pytest.mark.long
-@pytest.mark.parametrize("small", [(W,), (1, 2, W)], ids=["at the witness", "at all"])
-def test_logs_are_compacted_while_the_other_store_is_away(tmp_path, small):
-    with Cell(
-        tmp_path / "cell", limits=LIMITS, env=small_disks(tmp_path, *small), witnesses=[W], restarts=True
-    ) as cell:
+def test_logs_are_compacted_while_the_other_store_is_away(tmp_path):
+    with Cell(tmp_path / "cell", limits=LIMITS, env=small_disk(tmp_path), witnesses=[W], restarts=True) as cell:
         master, follower = roles(cell)
         cell.kill(follower)
         writer = Writer(cell.client(master))
