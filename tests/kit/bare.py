@@ -70,6 +70,7 @@ def bare_service(replica, config, name, clock, **parts):
     context.roster = SimpleNamespace(
         seats=seats, is_managed=False, known=None, generation=0, poll=lambda: None, subscribe=lambda call: None
     )
+    context.roster.witnesses, context.roster.witness_ids = {}, frozenset()
     host = SimpleNamespace(
         context=context,
         runtime=clock,

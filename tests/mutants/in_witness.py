@@ -33,7 +33,7 @@ MUTANTS = (
     Mutant(
         "a witness takes a sub-lease",
         "reference/log/settings",
-        '{"sub_leases": False} if config.get("copies") else {}',
+        '{"sub_leases": False} if config.get("witness") else {}',
         "{}",
         "copies",
     ),

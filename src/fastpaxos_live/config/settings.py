@@ -12,6 +12,7 @@ from msgspec import Meta, Struct, structs
 from ..codec.integer import INTEGER_MAX
 from ..spec.cluster import CELLS_MAX
 from ..spec.eviction import POLICIES
+from ..spec.levels import LEVEL_WITNESS
 from ..spec.limits import (
     BATCH_BYTES,
     CLIENT_BYTES_MAX,
@@ -438,7 +439,8 @@ class ReplicaTable(Struct, frozen=True):
         description="The `host[:port]` on which the replica listens for HTTP requests.")] = None
     witness: Annotated[bool, Meta(
         description="The replica votes and keeps the usual files, but loads no keys, and never leads. "
-        "[Witnesses](../operate/members.md#witnesses) must be fewer than a majority.")] = False
+        "[Witnesses](../operate/members.md#witnesses) must be fewer than a majority."),
+        Use(scope=Scope.MACHINE, is_set_by_up=True, level=LEVEL_WITNESS)] = False
 
 
 TABLES: dict[str, type[Struct]] = {

@@ -167,7 +167,7 @@ BAD = {
     "a session's request within another": once(once(SET)[32:]),
     "a session's request with a reply that varies": once(op_multiop([], [SET, op_encode(OP_RANDOMKEY, 0, 0, [])], [])),
     "a session's request without a number": once(SET, 0),
-    "a session's request with unknown flags": once(SET, 1, 2),
+    "a session's request with unknown flags": once(SET, 1, 4),
     "a session opened by a part": parts(THEN, op_encode(OP_SESSION_OPEN, 0, 0, [])),
     "a database that does not exist": value(op_encode(OP_DEL, 0, 0, [(b"a", b"")], database=16)),
     "an epoch without a number": value(b"", 0, EPOCH),

@@ -4,11 +4,12 @@ import pytest
 from tests.kit import CORES
 from tests.kit.hand import BEAT_US, CELL_ID, CLIENT, LEASE_US, STEP_US, WALL_MS, Cell, frames_of
 
-from fastpaxos_live.codec.frames import frame_encode
+from fastpaxos_live.codec.frames import frame_encode, value_header
 from fastpaxos_live.spec.formats import (
     ACCEPT,
     ACK,
     ENTRY,
+    EPOCH,
     HEARTBEAT,
     HEARTBEAT_ACK,
     NACK,
@@ -17,7 +18,6 @@ from fastpaxos_live.spec.formats import (
     PROMISE,
     PROPOSE,
     REJECT,
-    VALUE_BYTES,
 )  # fmt: skip
 from fastpaxos_live.spec.limits import CHANNEL_BYTES_MAX, FLIGHT_BYTES_MAX, SLOTS, SPAN_US_MAX
 
@@ -444,7 +444,7 @@ def test_an_epoch_behind_the_largest_value_fits_into_a_promise(core: str) -> Non
     cell.run(10_000)
     cell.stop(1)
     cell.wire.clear()
-    cell.until(lambda: any(len(sent.frame.payload) == VALUE_BYTES + 16 for sent in cell.sent(ACCEPT)))
+    cell.until(lambda: any(value_header(sent.frame.payload).kind == EPOCH for sent in cell.sent(ACCEPT)))
     second = cell.sent(ACCEPT)[0].sender
     cell.run(2 * BEAT_US)
     assert cell.serving() == []

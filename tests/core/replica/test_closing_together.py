@@ -1,5 +1,6 @@
 """It takes the kernel about 0.1 s to take back a gigabyte, so clients that close together must not fill one turn."""
 
+import ctypes
 from pathlib import Path
 
 import pytest
@@ -29,6 +30,7 @@ def closed():
     """Return a replica whose clients have closed since its last turn, and the memory that it took before."""
     solo = Solo("cython", clients_bytes_max=1 << 32)
     assert solo.send(request(b"SET", b"k", b"v" * MIB)) == b"+OK\r\n"
+    ctypes.CDLL(None).malloc_trim(0)  # or the replies would fill the pages that earlier tests have freed
     empty = resident_mib()
     ask_all(solo)
     for _ in 2 * [*CLIENTS]:
