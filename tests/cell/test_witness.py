@@ -1,9 +1,11 @@
 """Cells of real processes with a witness: it has no keys, and still no acknowledged write is lost."""
 
+import json
 import shutil
 import subprocess
 import time
 from pathlib import Path
+from urllib.request import urlopen
 
 import pytest
 import redis
@@ -57,6 +59,7 @@ def test_a_witness_answers_no_command_as_if_there_were_no_data(shared):
         [b"MEMORY", b"USAGE", b"key"], [b"WATCH", b"key"], [b"PUBLISH", b"news", b"text"], [b"SUBSCRIBE", b"news"],
         [b"PSUBSCRIBE", b"__key*"], [b"PUBSUB", b"CHANNELS"], [b"CLIENT", b"TRACKING", b"ON"], [b"CLUSTER", b"SLOTS"],
         [b"FPL.CURSOR"], [b"FPL.EPOCH"], [b"FPL.CHANGES", b"0"], [b"SYNC"], [b"FUNCTION", b"LIST"],
+        [b"DEBUG", b"DIGEST"],
     ]  # fmt: skip
     for words in requests:
         with Connection(shared.ports[W]) as connection:
@@ -68,6 +71,13 @@ def test_a_witness_answers_no_command_as_if_there_were_no_data(shared):
     with pytest.raises(redis.ResponseError, match=WITNESS):
         shared.client(W).pipeline().get("key").execute()
     assert shared.info(W)["witness"] == 1 and "db0" not in shared.info(W)
+
+
+def test_a_witness_shows_no_checksum_of_the_state(shared):
+    for i in shared.ids:
+        with urlopen(f"http://{HOST}:{shared.admin_ports[i]}/status") as reply:
+            for fields in (shared.info(i), json.load(reply)):
+                assert ("state_checksum" in fields) == ("state_sum" in fields) == (i != W)
 
 
 def test_lists_for_clients_omit_the_witness_and_it_is_a_sentinel(shared):

@@ -20,5 +20,10 @@ def refusal_at_witness(cell: Cell, replica: ReplicaDriver, command: Command) -> 
     name = command.name
     if not cell.me.witness or name != _BUT and (name in _ANSWERED or name.partition("|")[0] in _ANSWERED):
         return None
+    return witness_error(cell, replica)
+
+
+def witness_error(cell: Cell, replica: ReplicaDriver) -> str:
+    """Return the error with which a witness refuses a request about data."""
     master = cell.config.by_id(replica.status()["master"])
     return text(ERR_WITNESS[1:]) + (f"{master.client.host}:{master.client.port}" if master else "unknown")

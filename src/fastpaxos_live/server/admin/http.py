@@ -466,7 +466,8 @@ class Admin(HttpServer):
             "uptime_in_seconds": int(time.monotonic() - self._began),
             "log_lines_dropped": lines_dropped(),
         }
-        if self.me.witness:  # it has no map of a cluster
+        if self.me.witness:  # it has no state to compare, and no map of a cluster
+            del fields["state_sum"]
             fields |= {"witness": True, "copied_at": self.saving.last if self.saving.instance else None}
         elif self._view is not None and (self.cell.cluster or self.replica.cluster_map()):
             fields["cluster"] = cluster_status(self._view())

@@ -8,6 +8,7 @@ from ..info.view import state_checksum
 from ..rate_limit import LogLimit
 from ..reply import OK, CommandError, Encoded, Simple, Verbatim, encode
 from ..request import Request
+from ..witness import witness_error
 
 SLEEP_S_MAX = 3600.0  # of DEBUG SLEEP
 RELOADS = (b"MERGE", b"NOFLUSH", b"NOSAVE")  # options of DEBUG RELOAD
@@ -82,6 +83,8 @@ class DebugCommands:
             case (b"LOADAOF", _) | (b"SET-ACTIVE-EXPIRE" | b"PAUSE-CRON" | b"QUICKLIST-PACKED-THRESHOLD", 3):
                 return OK
             case (b"DIGEST", 2):
+                if self._cell.me.witness:
+                    raise CommandError(witness_error(self._cell, self._replica))
                 await self._cell.catch_up(request)
                 return Simple(f"{state_checksum(self._replica.status()):040x}")
             case (b"DIGEST-VALUE", 2):

@@ -167,8 +167,8 @@ replica_section = Section(
     ),
     Field(
         "state_checksum",
-        lambda v: state_checksum(v.status),
-        "A checksum of the whole state; equal on all replicas after the same entry.",
+        lambda v: None if v.me.witness else state_checksum(v.status),
+        "A checksum of the whole state; equal on all replicas after the same entry, and absent at a witness.",
         "state_sum",
     ),
     Field(
