@@ -68,13 +68,7 @@ def bare_service(replica, config, name, clock, **parts):
     context = Context(clock, HostLimits(), replica, data_dir, None, (), lambda: None, _lacking)
     seats = {member.id: member.seat() for member in config.replicas}
     context.roster = SimpleNamespace(
-        seats=seats,
-        witnesses={member.name: 0 for member in config.replicas if member.witness},
-        is_managed=False,
-        known=None,
-        generation=0,
-        poll=lambda: None,
-        subscribe=lambda call: None,
+        seats=seats, is_managed=False, known=None, generation=0, poll=lambda: None, subscribe=lambda call: None
     )
     context.roster.witnesses, context.roster.witness_ids = {}, frozenset()
     host = SimpleNamespace(
