@@ -140,6 +140,19 @@ def test_reports_show_the_witness_and_blame_it_for_nothing(shared: Cell, tool: T
 
 
 @pytest.mark.long
+@pytest.mark.long
+def test_status_shows_how_far_the_master_and_the_witness_have_run_ahead(own: Cell) -> None:
+    master = own.master()
+    follower = 3 - master
+    own.pause(follower)
+    client = own.client(master)
+    for _ in range(50):
+        client.incr("counter")
+    report = json.loads(run_apart("status", "--json", at(own, master)).stdout)
+    own.resume(follower)
+    assert report["replicas"][follower - 1]["lag"] >= 50
+
+
 def test_tools_go_on_to_a_full_replica(shared: Cell, tool: Tool, tmp_path: Path) -> None:
     witness, file = at(shared, W), tmp_path / "backup.fpl"
     with Client(witness) as client:

@@ -56,6 +56,8 @@ def report(cell: str, members: Sequence[Member], infos: Sequence[Info | None]) -
     found += [one for one in seen if one["text"] not in reasons]
     problems = [one["text"] for one in found]
     rows = [replica_row(member, info, master) for member, info in zip(members, answers, strict=True)]
+    if master and any(row["witness"] for row in rows):
+        _add_lags_at_master(rows, master)
     hinted = _hinted(rows, [info for _, info in voters], [info for info in answers if info], master)
     of_hosts = master.get("host_failures_tolerated") if master else 0
     return {
@@ -237,6 +239,14 @@ def rebuild_progress(info: Info, master: Info | None) -> str:
         return ""
     left = master["instance_committed"] - applied
     return f": {100 * applied // (applied + left)} %, {info['uptime_in_seconds'] * left // applied + 1} s left"
+
+
+def _add_lags_at_master(rows: list[dict[str, Any]], master: Info) -> None:
+    # With a witness, a failover waits for the full follower. One that is behind answers late, or not at all.
+    lags = dict(each.rpartition("=")[::2] for each in str(master.get("follower_lag", "")).split(","))
+    for row in rows:
+        if lag := lags.get(row["name"]):
+            row["lag"] = max(row["lag"] or 0, int(lag))
 
 
 def replica_row(member: Member, info: Info | None, master: Info | None) -> dict[str, Any]:
