@@ -9,6 +9,7 @@ from fastpaxos_live.host.facts import Facts
 from fastpaxos_live.host.timekeeper import Timekeeper
 from fastpaxos_live.peers.seats import Seat
 from fastpaxos_live.reference.replica.clock import CLOCK_BOUND_MS
+from fastpaxos_live.spec.cluster import PHASE_IDLE, PHASE_LOADING
 
 HOUR_MS, DAY_MS = 3_600_000, 86_400_000
 
@@ -19,11 +20,11 @@ class Master(Bed):
     def __init__(self, walls, lag_ms=0):
         self.walls, self.lag_ms, self.offset_ms = walls, lag_ms, 0
         self.is_relied_on, self.is_busy, self.borrowed = False, False, []
-        self.epoch, self.logged_lag_ms = 5, lag_ms
+        self.epoch, self.logged_lag_ms, self.phase = 5, lag_ms, PHASE_IDLE
         self._refused_ms = max(0, max(walls.values()) + lag_ms - CLOCK_BOUND_MS)
         replica = SimpleNamespace(
             cell_clock=lambda: SimpleNamespace(base_ms=WALL_MS - self.lag_ms, base_us=0, offset_ms=self.offset_ms),
-            copy_clock=self._copy,
+            copy_clock=self._copy, cluster_state=lambda: SimpleNamespace(phase=self.phase),
             advance_clock=self._advance, propose_offset=self._propose)
         super().__init__(replica, SimpleNamespace(directory=None))
         self.context.roster = SimpleNamespace(seats={id: Seat(id, f"r{id}") for id in (1, 2, 3)})
@@ -122,6 +123,16 @@ def test_a_small_step_changes_the_offset(step_ms):
     master.run()
     assert master.run(dict.fromkeys((1, 2, 3), step_ms)) == (0, step_ms)
     assert master.run(dict.fromkeys((1, 2, 3), 0)) == (0, 0)
+
+
+def test_no_offset_is_logged_while_slots_are_loaded():
+    """Only a witness would take it."""
+    master = Master({1: 0, 2: 0, 3: 0})
+    master.run()
+    master.phase = PHASE_LOADING
+    assert master.run(dict.fromkeys((1, 2, 3), HOUR_MS)) == (0, 0)
+    master.phase = PHASE_IDLE
+    assert master.run() == (0, HOUR_MS)
 
 
 def test_neither_a_long_way_nor_one_clock_changes_the_offset():

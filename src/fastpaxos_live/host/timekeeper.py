@@ -12,6 +12,7 @@ from collections.abc import Sequence
 from typing import NamedTuple
 
 from ..interfaces import Status
+from ..spec.cluster import PHASE_LOADING
 from ..spec.limits import CLOCK_NEAR_MS, FAR_MS
 from .context import Context
 from .facts import Facts
@@ -124,6 +125,8 @@ class Timekeeper:
                 self._log_offset(present)  # so that the next master counts all downtime again
         elif self._off_since is None:
             self._off_since = now
+        elif self._replica.cluster_state().phase == PHASE_LOADING:
+            return  # a move keeps the offset meanwhile, and a witness, which knows of no move, would change its own
         elif now >= self._off_since + self._context.limits.clock_s * 1e6 and not status["disk_full"]:
             self._off_since, self.lag = None, None
             self._context.log.warning(
