@@ -334,7 +334,7 @@ def read_chunk(file: Readable, at: int, number: int, cell_id: int, *, skims: boo
     if len(head) < CHUNK_BYTES:
         raise BadSnapshot(f"it ends at byte {at + len(head)}, in chunk {number}", at + len(head))
     _, length, section, version, database, found, count = _CHUNK.unpack(head)
-    if skims and database != USERS_AT and _SHORT_BYTES < length <= _PAYLOAD_BYTES_MAX:
+    if skims and section != SECTION_STATE and database != USERS_AT and _SHORT_BYTES < length <= _PAYLOAD_BYTES_MAX:
         payload, is_intact = b"", _is_intact(file, head, at + CHUNK_BYTES, length, cell_id)
     else:
         payload = file.pread(min(length, _PAYLOAD_BYTES_MAX), at + CHUNK_BYTES)

@@ -1,11 +1,18 @@
 """A witness votes, and hands out its log, without keys and with a sparse index."""
 
 import pytest
-from tests.kit.hand import CELL_ID, LEASE_US, Cell
+from tests.kit.hand import CELL_ID, LEASE_US, Cell, config
 
+from fastpaxos_live.codec.chunks import entry_encode, state_encode
 from fastpaxos_live.codec.frames import frame_encode
-from fastpaxos_live.spec.formats import COMPARE, PREVOTE, PROPOSE
+from fastpaxos_live.codec.times import OFFSET_KEY
+from fastpaxos_live.cores import load_core
+from fastpaxos_live.disk.groups import members_value
+from fastpaxos_live.disk.snapshots import Handle, SnapshotWriter, load_snapshot
+from fastpaxos_live.sim.cell.disk import Disk
+from fastpaxos_live.spec.formats import COMPARE, PREVOTE, PROPOSE, SECTION_ENTRIES, SECTION_STATE
 from fastpaxos_live.spec.handover_codes import HAND_NO_VOTER
+from fastpaxos_live.spec.limits import SNAPSHOT_CHUNK_BYTES, USERS_AT
 
 W = 3
 
@@ -87,3 +94,17 @@ def test_it_has_no_opinion_on_the_state(core):
 def test_it_takes_no_sub_lease(core):
     cell = with_witness(core, sub_leases=True)
     assert [bool(replica.sub_lease_wait()) for replica in cell.replicas.values()] == [True, True, False]
+
+
+def test_it_loads_only_the_users_of_a_snapshot_with_long_chunks(core):
+    long, disk = bytes(8 * SNAPSHOT_CHUNK_BYTES), Disk("r3")
+    offset = entry_encode(OFFSET_KEY, (7).to_bytes(8, "little"), 0, 0, 0)
+    writer = SnapshotWriter(disk, CELL_ID, Handle(5, 0, 0, 1, 1, 3, 0, members_value(CELL_ID, 1, 1, {1: 5})))
+    writer.begin()
+    writer.add(SECTION_STATE, 0, 0, state_encode(0, [1]) + long)
+    writer.add(SECTION_ENTRIES, 0, 1, entry_encode(b"key", long, 0, 0, 0))
+    writer.add(SECTION_ENTRIES, USERS_AT, 2, entry_encode(b"other", long, 0, 0, 0) + offset)
+    writer.finish()
+    witness = load_core(core).Replica(config(W, witness=True))
+    load_snapshot(witness, disk, CELL_ID, 5)
+    assert (witness.cell_clock().offset_ms, witness.get(b"key"), witness.get(b"other", USERS_AT)) == (7, None, None)
