@@ -412,7 +412,9 @@ class Node:
         if receiver.offset != self._received:
             if receiver.offset and not receiver.size:
                 world.count("snapshot_resumed")
-            world.fetched_at, self._received = world.now, receiver.offset
+            self._received = receiver.offset
+            if not self.is_witness or receiver.instance > self.host.context.replica.delivered():  # else it is a copy
+                world.fetched_at = max(world.fetched_at, world.now)
 
     def _on_verdict(self, verdict: Fatal) -> None:
         if isinstance(verdict, Installed):
