@@ -47,6 +47,7 @@ class Master:
         self._epochs: dict[Address, int] = {}  # of those that have called themselves the master, while connected
         self._names: dict[Address, bytes] = {}
         self._tasks: dict[Address, Task] = {}
+        self._changed: dict[Address, Event] = {}  # for which each task waits
         self._follow(addresses)
 
     def close(self) -> None:
@@ -63,7 +64,8 @@ class Master:
 
     async def _watch(self, address: Address) -> None:
         while True:
-            end = self._dial(address, (changed := Event()).set)
+            changed = self._changed[address] = Event()
+            end = self._dial(address, changed.set)
             try:
                 await self._ask(address, end, changed)
             except Cancelled:
@@ -71,6 +73,7 @@ class Master:
                 raise
             finally:
                 end.abort()
+                self._changed.pop(address, None)
                 self._note(address, 0)
             await sleep(ASK_S)
 
@@ -135,6 +138,8 @@ class Master:
         # one master, the present one stays.
         best = max(self._epochs, key=lambda each: (self._epochs[each], each == self.address))
         if not self._epochs[best]:
+            for changed in self._changed.values() if self.is_there.is_set else ():  # an election takes only a few ms
+                changed.set()
             self.is_there.clear()
             return
         if (best, self._epochs[best]) != (self.address, self._epoch):  # its machine may have restarted in silence
