@@ -25,6 +25,7 @@ HANGING = tuple(Fault(files, Call.SYNC | Call.WRITE, delay_ms=FOREVER_MS) for fi
 SLOW_DISKS = tuple(Fault("*", Call.SYNC | Call.WRITE, delay_ms=delay) for delay in (20, 100, 400))
 FILL_S, FILLER_BYTES = 5.0, 100_000
 SPARE_MACHINES = 3  # two to grow, and one to replace
+WITNESS_SHARE = 0.3  # of the replicas that join, as far as the cell has room
 VOTERS_MIN = 3  # with fewer, one wrong clock may be a majority's
 
 
@@ -142,7 +143,7 @@ async def full_disk(site: Site, victim: Replica, span: Span) -> bool:
         if (await site.info(victim)).get("disk_full") == "1":
             took_effect = True
         else:
-            await site.ask(site.chooser.choice(site.replicas), b"SET", b"filler", bytes(FILLER_BYTES))
+            await site.ask(site.chooser.choice(site.stores), b"SET", b"filler", bytes(FILLER_BYTES))
         if waiting is None and (took_effect or site.now() > until):
             waiting = asyncio.create_task(span.wait(2))
         await asyncio.sleep(LOOK_S)
@@ -232,9 +233,21 @@ async def wipe(site: Site, victim: Replica, aim: Aim) -> bool:
     return await _restart(site, victim, empty)
 
 
+async def witness(site: Site, victim: Replica, aim: Aim) -> bool:
+    """Turn a replica into a witness. If the cell has all that it may have, turn one of those back first."""
+    if not site.has_room_for_witness():
+        former = site.chooser.choice([replica for replica in site.replicas if replica.is_witness])
+        await _restart(site, former, partial(setattr, former, "is_witness", False))
+        await site.until(lambda: site.ask(former, b"GET", b"canary"), f"the keys of {former.name}")
+        site.counts["witnesses turned back"] += 1
+    victim = site.chooser.choice(site.stores) if victim.is_witness else victim
+    aim.begin([victim])
+    return await _restart(site, victim, partial(setattr, victim, "is_witness", True))
+
+
 async def hand_over(site: Site, victim: Replica, aim: Aim) -> bool:
     master = await site.master()
-    successor = site.chooser.choice([replica for replica in site.replicas if replica is not master])
+    successor = site.chooser.choice([replica for replica in site.stores if replica is not master])
     aim.begin([master, successor])
     await site.command("member", "transfer", site.addresses(), successor.name)
     return (await site.info(successor)).get("serving") == "1"
@@ -243,6 +256,7 @@ async def hand_over(site: Site, victim: Replica, aim: Aim) -> bool:
 async def _change(site: Site, joining: int, leaving: list[Replica], aim: Aim) -> bool:
     new = [site.add() for _ in range(joining)]
     for replica in new:
+        replica.is_witness = site.has_room_for_witness() and site.chooser.random() < WITNESS_SHARE
         site.start(replica)
     for replica in leaving:
         replica.is_leaving = True
@@ -282,7 +296,7 @@ async def resize(site: Site, victim: Replica, aim: Aim) -> bool:
 Work = Callable[[Site, Replica, Aim], Awaitable[bool]]
 WORKS: dict[str, tuple[Work, int]] = {
     "hand-over": (hand_over, 3), "restart": (restart, 1), "wipe": (wipe, 1), "replace": (replace, 3),
-    "resize": (resize, 3),
+    "resize": (resize, 3), "witness": (witness, 2),
 }  # fmt: skip
 
 

@@ -208,6 +208,9 @@ class Run:
             info = await site.info(replica)
             if info.get("ready" if replica.stage else "voting") != "1":
                 return False
+            if replica.is_witness:
+                site.counts["rounds with a witness"] += 1
+                return True
             self._local_reads[replica.name, info["run_id"]] = int(info.get("sub_lease_reads", 0))
             found = await site.ask(replica, b"APPEND", b"canary", b"")
             if found == 0:
@@ -224,12 +227,14 @@ class Run:
     # --- the end
     async def _audit(self) -> None:
         site = self.site
-        for replica in site.replicas:
+        for replica in site.stores:
             await self.load.audit(replica)
 
         async def are_equal() -> bool:
             infos = [await site.info(replica) for replica in site.replicas]
-            return all(infos) and len({(info["instance_applied"], info["state_sum"]) for info in infos}) == 1
+            if not all(infos) or len({info["instance_applied"] for info in infos}) > 1:
+                return False
+            return len({info["state_sum"] for info in infos if "witness" not in info}) == 1
 
         await site.until(are_equal, "replicas with equal states")
 

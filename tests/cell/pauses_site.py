@@ -59,6 +59,7 @@ class Replica:
     process: subprocess.Popen[bytes] | None = None  # None while it is meant to be down
     starts: int = 0
     is_leaving: bool = False
+    is_witness: bool = False  # from its next start on
     power: asyncio.Lock = field(default_factory=asyncio.Lock)  # held by whoever stops or ends the process
 
     @property
@@ -172,6 +173,15 @@ class Site:
             self.directory / "tls", f"replica-{replica.name}")
         return replica
 
+    @property
+    def stores(self) -> list[Replica]:
+        """The replicas that have keys."""
+        return [replica for replica in self.replicas if not replica.is_witness]
+
+    def has_room_for_witness(self) -> bool:
+        """Return whether the witnesses would stay a minority with one more, also at the cell's smallest size."""
+        return 2 * (len(self.replicas) - len(self.stores) + 1) < len(self._founders)
+
     def address(self, replica: Replica, offset: int = 0) -> str:
         return f"{replica.machine.address}:{self.port + offset}"
 
@@ -184,6 +194,7 @@ class Site:
     def start(self, replica: Replica) -> None:
         words: list[object] = [*replica.machine.prefix, *PROGRAM, "serve", "--name", replica.name, "--with-parent"]
         env = self._environ | replica.machine.env | self.programs[min(replica.stage, Stage.new)]
+        words += ["--witness"] * replica.is_witness
         reads = self.chooser.choice(READS)
         if replica.has_joined:
             words += ["--join", self.addresses(without=replica), "--address", self.address(replica)]
@@ -193,7 +204,8 @@ class Site:
         else:
             words += ["--config", self._configure(replica, reads), *["--new"] * (not replica.starts)]
         replica.starts += 1
-        self.note(f"{replica.name} starts at {self.address(replica)}: {replica.stage.name}, reads = {reads}")
+        kind = replica.stage.name + ", witness" * replica.is_witness
+        self.note(f"{replica.name} starts at {self.address(replica)}: {kind}, reads = {reads}")
         with self.log(replica).open("ab") as log:
             replica.process = subprocess.Popen(
                 [*map(str, words), "--core", self.core], stdin=subprocess.DEVNULL, stdout=log, stderr=log, env=env,

@@ -12,6 +12,7 @@ from tests.cell.pauses_checker import NO_PLACE, WIDTH, Outcome, Record, Step, Tr
 from tests.cell.pauses_history import Reply
 from tests.cell.pauses_site import LOOK_S, PATIENCE_S, Replica, Site, Wire
 
+from fastpaxos_live.spec.errors import ERR_WITNESS
 from fastpaxos_live.testing import request
 
 LIVE_KEYS = 24  # few, so that transactions meet
@@ -21,8 +22,9 @@ PIPELINE_MAX = 32
 WRITERS, READERS, SESSIONS = 6, 6, 3  # readers never wait behind a write, so they keep asking a replica that is cut off
 CONNECTION_S = 4.0  # on average
 REPEATED = 0.1  # share of a session's answered requests that are sent once more
+AT_WITNESSES = 0.2  # share of the connections that may go to a witness, which must refuse all their requests
 AUDIT_KEYS = 100
-NOT_DONE = (b"TRYAGAIN", b"CLUSTERDOWN", b"ERR disk full")
+NOT_DONE = (b"TRYAGAIN", b"CLUSTERDOWN", b"ERR disk full", ERR_WITNESS[1:])
 OK, QUEUED = (b"+", b"OK"), (b"+", b"QUEUED")
 APP_RULES = b"~list:* +@read +@write +@transaction +@connection -@dangerous".split()
 
@@ -220,7 +222,8 @@ class Load:
     async def _client(self, number: int, turn: Callable[[Wire], Awaitable[None]]) -> None:
         site = self._site
         while not self.is_ending:
-            if (wire := await self._connect(site.replicas[number % len(site.replicas)], "app")) is None:
+            among = site.replicas if self._chooser.random() < AT_WITNESSES else site.stores
+            if (wire := await self._connect(among[number % len(among)], "app")) is None:
                 continue
             until = site.now() + self._chooser.expovariate(1 / CONNECTION_S)
             with closing(wire):

@@ -22,7 +22,8 @@ def test_each_fault_once() -> None:
     assert (done.returncode, found["violations"], found["without_effect"]) == (0, {}, []), done.stdout.decode()
     assert {*found["faults"], *found["unavailable"]} >= {*FAULTS, *WORKS, "upgrade"}
     assert found["operations"] >= 10_000
-    for what in ("conditions that held", "session retries", "revocations", "reads by followers"):
+    seen = "conditions that held", "session retries", "revocations", "reads by followers", "rounds with a witness"
+    for what in seen:
         assert found["counts"][what], what
 
 

@@ -11,6 +11,7 @@ from tests.kit.hand import Cell
 from fastpaxos_live.disk.compaction import Beginning
 from fastpaxos_live.disk.files import ARRIVING
 from fastpaxos_live.disk.groups import members_value
+from fastpaxos_live.disk.segments import file_name
 from fastpaxos_live.disk.snapshots import BadSnapshot, Handle, SnapshotWriter, snapshot_name, snapshots
 from fastpaxos_live.host.headroom import Headroom
 from fastpaxos_live.host.saving import Saving
@@ -199,6 +200,19 @@ def test_a_copy_gets_its_name_only_if_the_log_leads_to_it(error, is_durable):
 
     taker.complete(adopt)
     assert snapshots(taker.disk) == [instance] * (is_durable and not error)
+
+
+def test_a_copy_gets_its_name_only_after_a_sync_of_the_log():
+    """Under a relaxed policy, the entries that lead to it may be in the page cache only."""
+    taker = Taker()
+    handle = Handle(*taker.replica.begin_snapshot(), b"")
+    taker.replica.end_snapshot()
+    taker.disk.put(snapshot_name(handle.instance) + ARRIVING, b"")
+    log = taker.disk.create(file_name(0))
+    log.pwrite(b"entries", 0)
+    assert log.first_unsynced() == 0
+    taker.complete(taker.files.adopt, handle, 0)
+    assert (snapshots(taker.disk), log.first_unsynced()) == ([handle.instance], None)
 
 
 @pytest.mark.parametrize("operation", ["create", "write", "sync", "read", "rename"])

@@ -23,6 +23,7 @@ Both cores must show the same. FPL_REWRITE=1 writes the visible lines anew; a re
 | `full r2`, `free r2` | the log can't grow; it can again |
 | `stop r1`, `start r1 lease_us=300000` | as `kill -9`; start with what the disk had finished |
 | `clock r2 +1d` | set a wall clock wrong |
+| `offset r1 +1d` | a master proposes this offset between log time and its clients' time |
 | `inject r3 > r2 PROPOSE number=9.3` | r2 receives a frame that r3 did not send |
 | `show PROPOSE coordinator`, `show nothing` | print frames of these types, and rows that these machines take |
 | `disk r2` | print the records written since the last `disk r2` |
@@ -349,6 +350,9 @@ class Stage(Cell):
 
     def do_clock(self, name: str, time: str) -> None:
         self.ahead_ms[self.replica(name)] += time_us(time) // 1000
+
+    def do_offset(self, name: str, time: str) -> None:
+        self.replicas[self.replica(name)].propose_offset(time_us(time) // 1000)
 
     def do_inject(self, one: str, _: str, other: str, type: str, *fields: str) -> None:
         sender, receiver = self.replica(one), self.replica(other)

@@ -17,6 +17,50 @@ MUTANTS = (
         "copies",
     ),
     Mutant(
+        "a witness cuts its log at its commit index",
+        COPIES,
+        "        self._failed_source = 0\n        return",
+        "        instance, history, *_ = self._replica.begin_snapshot()\n"
+        "        self._replica.end_snapshot()\n"
+        "        self._replica.forget_log(instance, self._replica.needs_from(instance), history)\n"
+        "        self._failed_source = 0\n        return",
+        "copies",
+    ),
+    Mutant(
+        "a witness keeps only the head of a copy",
+        FILES,
+        "        await self.run(give_name, directory, handle.instance, ARRIVING)\n",
+        "        head = SnapshotWriter(directory, self._data_dir.meta.cell_id, handle)\n"
+        "        await self.run(head.begin)\n"
+        "        await self.run(give_name, directory, handle.instance, '.new')\n"
+        "        await self.run(head.discard, None)\n",
+        "copies",
+    ),
+    Mutant(
+        "a copy gets its name before the log is synced",
+        "disk/snapshots",
+        "    sync_log(directory)  # without the log that leads to the snapshot, no start could use it\n",
+        "",
+        "copies",
+    ),
+    Mutant(
+        "a witness applies a batch of an earlier epoch",
+        BATCH,
+        "        elif dbs.level >= LEVEL_PRIMARY_ORDER:",
+        "        elif self.log.is_witness() and header.kind == OPERATIONS:\n"
+        "            self._apply_at_witness(value)\n"
+        "            dbs.shared.epoch += 1\n"
+        "        elif dbs.level >= LEVEL_PRIMARY_ORDER:",
+        "copies",
+    ),
+    Mutant(
+        "a witness counts no operations",
+        BATCH,
+        "self.operations += header.operations",
+        "self.operations += header.operations * (not self.log.is_witness())",
+        "copies",
+    ),
+    Mutant(
         "a witness names a copy before its log has the entries",
         FILES,
         "while not self._leads_to(handle.instance) or (fits",

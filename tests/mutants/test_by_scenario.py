@@ -10,6 +10,7 @@ from tests.cell import test_cluster_polls as polls
 from tests.cell import test_failover as failover
 from tests.cell import test_scrub as scrub
 from tests.cell import test_settings as settings
+from tests.cell import test_witness as witness
 from tests.core.commands import test_changes as changes
 from tests.core.log import test_protocol as protocol
 from tests.core.log import test_tokens as tokens
@@ -290,6 +291,9 @@ IN_PROGRAMS = {
         lambda folder: scrub.test_two_damaged_logs_do_not_stop_the_cell(folder, "cython")),
     "the watcher takes a stopped master for dead": (
         "server/peers/watcher_program", LOCK, LOOK_AT_PARENT + LOCK, failover.test_nothing_else_proves_a_death),
+    "a witness keeps its log for the slowest store": (
+        "host/copies", "return min((offer", "return None if len(self._offers()) < 2 else min((offer",
+        lambda folder: witness.test_logs_are_compacted_while_the_other_store_is_away(folder.parent)),
     "the memory limit is taken only with eviction": (
         "config/logged", "HAS_MAXMEMORY in logged or evicts(logged)", "evicts(logged)",
         settings.test_the_memory_limit_of_a_follower_is_that_of_the_cell),

@@ -64,6 +64,13 @@ def test_a_multiop_of_an_earlier_epoch_has_no_effect(core):
 
 
 @pytest.mark.parametrize("core", CORES)
+def test_a_witness_skips_the_offset_of_an_earlier_epoch(core):
+    text = THREE_DEATHS.replace("z@r1 SET old 2 &", "offset r1 +1d").replace("window=4", "window=4 r3.witness=1")
+    shown = play(text.format(level=LEVEL_MAX, where="r2") + "$ status r3 clock_offset_ms", core)
+    assert shown.endswith("clock_offset_ms=0")
+
+
+@pytest.mark.parametrize("core", CORES)
 def test_a_follower_sends_both_writes_again(core):
     assert effects(core, LEVEL_MAX, "r3") == [1, 1, 0]
 

@@ -409,6 +409,8 @@ class Node:
                 check_handed_out(world.check, self.id, self.disk, world.cell_id, begins.instance)
             world.count("log_cut")
             self.sure = False  # the damaged part may be gone
+        if self.is_witness and (forgotten := self.replica.status()["log_begins"]) > begins.instance:
+            raise Violation(f"replica {self.id} can't hand out instance {forgotten}, and has no snapshot of it")
         if receiver.offset != self._received:
             if receiver.offset and not receiver.size:
                 world.count("snapshot_resumed")
