@@ -89,6 +89,20 @@ def test_the_page_follows_a_cell_through_its_failures(browser: Browser, tmp_path
         assert browser.errors() == []
 
 
+def test_the_page_of_a_witness(browser: Browser, tmp_path: Path) -> None:
+    with Cell(tmp_path, witnesses=[3]) as cell:
+        master = cell.master()
+        cell.client(master).set("k", "v")
+        browser.open(f"http://{HOST}:{cell.admin_ports[3]}/")
+        wait_for(browser, "#detail", f"r{master} is the master, and 1 replica may fail")
+        wait_for(browser, "#replicas li", "r3 here witness up")
+        assert cell.client(3).save()
+        wait_for(browser, "body", r"Snapshot copied \d")
+        assert "Keys" not in browser.texts("body")[0]
+        check_layouts(browser, tmp_path, "witness")
+        assert browser.errors() == []
+
+
 def test_the_page_through_a_failover_and_a_changed_password(browser: Browser, tmp_path: Path) -> None:
     with Cell(tmp_path, password="top-Passw0rd", fsync="never") as cell:
         former = cell.master()

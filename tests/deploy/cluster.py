@@ -123,7 +123,11 @@ class Cluster:
             pod.container.machine.know(names)
 
     def _names(self) -> dict[str, str]:
-        names = {f"{pod}.peers.fastpaxos.svc": address for pod, address in self.endpoints("peers").items()}
+        names = {
+            f"{pod}.{service}.fastpaxos.svc": address
+            for service in ("peers", "witnesses")
+            for pod, address in self.endpoints(service).items()
+        }
         if ready := self.endpoints("client"):
             names["client.fastpaxos.svc"] = min(ready.values())
         return names
