@@ -2,6 +2,20 @@
 
 Each returns whether it took effect, by what the kernel or the replica shows: a disk that was full for a second, while
 the log still had space in its file, has tested nothing.
+
+* `kill`, `kill all` and `stop` send SIGKILL or SIGSTOP.
+* `cut`, `cut one link` and `cut one way` lose packets between replicas, while clients still reach all. TCP must have
+  retransmitted.
+* With `slow link` a replica receives 200 kbit/s, and packets must have waited.
+* `full disk` and `full disks` shrink the file system to what it holds, again and again, at one replica or a majority.
+* For `hanging disk` and `slow disk`, a preloaded library delays writes and syncs. For `wrong clock`, one sets a wall
+  clock up to 12 hours back, or a year ahead.
+
+Throughout, the clocks for leases run 2.4 % fast on a third of the machines, and as much slow on another third.
+
+The operator uses the command line for `hand-over`, `restart`, `wipe` (of one disk), `replace`, and `resize` (two voters
+more, or fewer). In some changes of members, a replica stays broken until the change is done. With `upgrade`, the cell
+begins as the last release, is upgraded replica by replica, and then gets users and TLS, all under load and faults.
 """
 
 import asyncio

@@ -3,6 +3,14 @@
 A run has rounds. In each, up to three faults overlap, mostly with a piece of an operator's work. Then the cell must
 become whole again. In the end every key is read at every replica, and the whole history is checked. The seed decides
 the faults and requests, but not the timing, so a violation may not come again: its history and logs are kept.
+
+The test waits two minutes for anything, so it also runs on a busy machine. Besides the history, it checks:
+
+* Each error is one that the guarantees allow, and a session's repeated request gets the same reply. A revoked right
+  works at no replica; a revocation counts after NOPERM, if the same connection can read its new key.
+* After each round every replica becomes ready, and a key with a week to live is still there. Only a removed replica has
+  ended.
+* At the end every replica returns every key, their states are equal, and no log has a traceback.
 """
 
 import asyncio

@@ -1,4 +1,9 @@
-"""The clients of the service test. They record transactions on lists, which pauses_checker.py judges in the end."""
+"""The clients of the service test. They record transactions on lists, which pauses_checker.py judges in the end.
+
+Clients at all replicas pipeline GET, MGET, APPEND, MULTI and MultiOps on up to four keys, and write on condition with
+WATCH and `IF VALUE`. Sessions repeat their requests at other replicas. Each start of a replica draws its `reads`
+setting, so followers answer reads, too.
+"""
 
 import asyncio
 import random

@@ -1,4 +1,8 @@
-"""The table of the ends of connections: a cell loses no more writes in silence than a Redis, or the manual says so."""
+"""The table of the ends of connections: a cell loses no more writes in silence than a Redis, or the manual says so.
+
+The table is how a client behaves, times what ends its connection. Each case counts the writes that were sent without an
+error and did not run, and those that ran without a reply, on each edge and beside a Redis.
+"""
 
 import os
 import signal

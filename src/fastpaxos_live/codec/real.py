@@ -3,6 +3,8 @@
 Redis uses the `long double` of the processor and the functions of the C library, which differ between systems. All
 replicas must find the same sum, so this is exact arithmetic with the rounding of an x86 processor. A number is an
 integer in units of 2^-192. Smaller parts can't change a result.
+
+INCRBYFLOAT is logged as the increment, not as its result, since earlier writes may be in flight.
 """
 
 import re

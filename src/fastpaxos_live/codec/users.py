@@ -1,4 +1,13 @@
-"""The table of users (spec/rights.py) as bytes and back, and whether its rules allow a request."""
+"""The table of users (spec/rights.py) as bytes and back, and whether its rules allow a request.
+
+The last rule that matches decides. A user with all rights has no rules, and costs a request three tests of a flag. The
+rules of any other user begin with its name, so that errors can show it; a table that was stored below level 3 lacks the
+names.
+
+A category grants one of this project's own commands only together with the Redis commands that do the same
+(docs/reference/rights.md). The check looks these up, and the table has nothing about them, so the rule also holds for
+users that earlier releases have stored. Matching keys has a budget for each request, as KEYS has.
+"""
 
 from collections.abc import Callable, Iterator, Sequence
 from functools import cache, cached_property

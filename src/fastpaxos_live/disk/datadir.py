@@ -6,6 +6,8 @@ program can't know whether it matters; only those of the volume are ignored (`na
 
 If the directory has lost data, its replica rebuilds from the others. The old files are set aside until it votes again
 and has a newer snapshot: if more replicas have lost data, these files may be the last copy.
+
+A clean stop needs no free space: it is recorded in the file `reserve`, which then swaps names with `meta.json`.
 """
 
 import json

@@ -3,10 +3,10 @@
 A file has its full length and all its blocks, reads as zeros and is synced, before the log is written to it. A file
 under preparation has another name, so every `log.*` is complete.
 
-Where the file system can, the blocks are only allocated: to fill them with zeros would write the log twice. But the
-first write to such a block changes metadata, which its sync must write as well. For a small group that costs more than
-zeros. So while groups are small, and each is synced, zeros are written a little ahead of them. These change nothing
-that a read returns.
+On ext4 and XFS, which reserve the blocks that a first write needs for its metadata, the blocks are only allocated: to
+fill them with zeros would write the log twice. But the first write to such a block changes metadata, which its sync
+must write as well. For a small group that costs more than zeros. So while groups average less than 32 KiB, and each is
+synced, 256 KiB of zeros are written ahead of them. These change nothing that a read returns.
 
 `write` creates the next file before it writes a group that reaches the end of a file. So a log that ends where its last
 file ends has lost a file. Only the last two files written to may hold data that was not synced. So

@@ -1,4 +1,9 @@
-"""A witness's snapshots: it has no keys, so it copies those of a full replica (docs/internals/protocol.md)."""
+"""A witness's snapshots: it has no keys, so it copies those of a full replica (docs/internals/protocol.md).
+
+It copies from a follower if one keeps up, and asks for a new snapshot for SAVE, damage or a filling disk. If it has not
+applied a copy's instance, it installs the copy like any replica: its log may be too full ever to get there. A lone full
+replica needs no master to keep an unconfirmed snapshot, since only that may free the witness's disk for an election.
+"""
 
 from collections.abc import Callable
 

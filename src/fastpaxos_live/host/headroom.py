@@ -2,6 +2,10 @@
 
 Only a snapshot allows compaction, and it needs space first. So a log that took the last byte would keep the disk full
 forever. It stops earlier instead, as long as a snapshot fits and would remove any of its files.
+
+For that, the store counts the size of a snapshot with each write. Free space is measured twice a second. In between,
+the log may take half of what the snapshot leaves, since the data may grow as much. On a disk that fills faster, writes
+are refused until the next measurement.
 """
 
 from collections.abc import Callable

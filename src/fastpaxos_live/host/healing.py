@@ -2,6 +2,15 @@
 
 The cure is a snapshot. Then the log's beginning moves past the damage, as in any compaction. So a start skips nothing
 but what `meta.json` records as replaced.
+
+A peer that needs the damaged part gets that snapshot. If a read for catch-up fails and no cure is possible, the process
+ends, unless it has lost files and may have the only copy. A master that can't send an entry which only it knows to be
+chosen would block the cell; once it is gone, the next election finds the entry. A read that lacks only memory, a
+descriptor or a thread does not end the process: the peer asks again.
+
+If the open file is lost, the log skips to the next file. A start before the cure then finds a missing file, or a gap
+before a later group, and so a loss. If no file can be made, the replica refuses entries as on a full disk. It still
+promises, so that reads go on: its next start has no log, and rebuilds without a vote.
 """
 
 from abc import ABC, abstractmethod

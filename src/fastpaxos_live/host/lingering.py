@@ -6,6 +6,9 @@ again. So a replica sends a FIN, discards the input, and closes the socket only 
 
 That is for clients that read replies. One that has turned them off never sees the FIN: only a failed write tells it to
 connect again. So its socket is closed as soon as its output is acknowledged.
+
+A reset ends the input as a FIN does, since the kernel makes any close with unread replies a reset. An edge's timer asks
+the core to end a connection, and closes only one that the core has ended.
 """
 
 from collections import OrderedDict

@@ -1,4 +1,8 @@
-"""What a replica tells peers of another lineage: how its generation began, and when it has last taken a write."""
+"""What a replica tells peers of another lineage: how its generation began, and when it has last taken a write.
+
+The replica states the time of its last applied entry, but leaves out elections while its process has seen no write. A
+recovery is never earlier than the logs in its directory.
+"""
 
 from ..disk.datadir import Meta
 from ..interfaces import ReplicaDriver

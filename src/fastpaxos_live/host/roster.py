@@ -11,6 +11,18 @@ majority of the voters has told it so.
 
 A seat outlives its disks, and a name may be used again. A disk that has lost its seat never votes again: it is rebuilt
 if the seat has this replica's address, and otherwise the replica ends.
+
+A replica that has missed a change gets back in these ways:
+
+* If others were added or moved, they dial it, or inquire.
+* If it was moved, it dials or inquires, and restarts to listen at its new addresses. If its old ones are another
+  machine's, it starts at the configured ones.
+* If it was removed, or its id or name was used again, it dials or inquires, and is told.
+* If all have new addresses in their files, each dials a member's configured address when the logged one fails.
+
+The others close a removed replica's channel 0 at once, so that it calls and is told. Channel 1 stays for 5 s, so that
+the requests which it has forwarded get their replies. If its id was used again, a later entry is chosen, and it stops
+at once.
 """
 
 from collections.abc import Callable, Iterable

@@ -3,6 +3,27 @@
 Invariants:
  1. While `meta.json` says "always", all groups that were reported durable are synced.
  2. While the applied settings say "always" and `meta.json` may not, no group leaves the core.
+
+A replica is *strict* while `meta.json` says "always". The policy follows the applied table, since an entry that is only
+accepted may never be chosen, and finding it would mean searching every batch. Let instance j set "always", and let k be
+proposed after j is chosen.
+
+* After a power loss before the replica records "always", or after it records a relaxed policy, it rebuilds, at worst
+  without need. At any other step its log is whole.
+* A start syncs the log, and records the policy of the replayed table before it writes. The header of the group with k
+  has the commit index, so a replica that has acknowledged k never returns to a table before j.
+* A lagging follower passes through the old policies, and acknowledges k only after j. A snapshot that skips j has the
+  table, and only a start installs it.
+* A new or rebuilt member begins with its file's policy. It votes only after it has applied the log.
+* On a full disk `meta.json` has a reserve. If it still can't be written, the replica tries again each second. Meanwhile
+  it stays strict, or holds its log and counts as stalled.
+* The logged policy names its generation, and a restored cell ignores that of another. `recover` begins a generation,
+  too, and the log does not show whether a restore came before. So there the stricter of the logged and the configured
+  policy holds.
+* An embedded log has no table, and keeps the policy of its arguments.
+
+Without a logged policy the files decide, so the handshake compares them. It does not if either side has a logged one.
+That is why `config reset fsync` first checks that all replicas have the same file's value.
 """
 
 from collections.abc import Mapping

@@ -11,6 +11,13 @@ any budget: memory for entries that have changed, growth of the log, free space.
 | up to EASY | sleeps as usual |
 | up to URGENT | sleeps less, and in the end not at all |
 | above that | throttles clients: it blocks the loop between their turns, from FULL on for as long as the lease allows |
+
+The log's budget is 2 GiB, plus eight times the snapshot's file so far; that of memory is less under eviction. Up to a
+pressure of 1/4, the loop spends at most a tenth of its time on a snapshot, and the thread sleeps for up to 80 ms after
+each 256 KiB. If a sync takes 20 ms or more whatever it writes, these steps grow in proportion, up to 4 MiB. Above 1/2,
+the snapshot syncs every 4 MiB, and throttles clients by up to 25 ms a turn, or a tenth of the lease if that is less.
+One that exceeds its memory starts over with a pressure of at least 1/2, and then 3/4. The third attempt is never
+abandoned.
 """
 
 from math import inf

@@ -6,6 +6,26 @@ which clients see the time of a majority's wall clocks. Both take their readings
 After all replicas have stopped, nobody has a copy, and a slow wall clock can make the master's clock begin too early.
 That lag is no step: the master makes it up as soon as it knows that a majority's clocks are further. But once a client
 relies on the lagging clock, or the master changes, the lag becomes an offset: a lock must never end early.
+
+A replica takes its copy from the master, or from a peer that has a later master's. A copy lags by its way, which is at
+most a round trip. If the replica's wall clock fits that span, it tells how long the way took; otherwise the copy keeps
+its lag. A winner that never served has no copy from that election: no client has used its clock, which could hide a
+lag. A replica that finds a majority's clocks ahead of its own before the first election takes their time as its copy,
+so that no lag arises.
+
+A wall clock may differ from the copy by the same 0.1 s at which the master logs an offset. With a wider bound, each
+election of a replica with a fast clock would take its error off all deadlines once more. A reading is uncertain by its
+round trip, and only what is sure counts. An offset ends a batch, so no script in that has run with another one.
+
+The bound of a lag is how far the latest clock among the master's promises is ahead, plus a second for its way. The
+master catches up, with no entry in flight, if a majority is ahead within that bound, and a clock that has never stepped
+agrees with it.
+
+The epoch's entry has the bound if a promise shows a clock that is over 0.1 s ahead of the master's, and the state keeps
+it. The first epoch of a new or raised cell begins at a level without that field. So it gets an OP_CLOCK with the bound,
+and no batch follows until that is applied. The next offset removes the bound, so that offset waits while a missing
+voter could put a majority's clocks more than a second beyond it. If a majority's clocks are not ahead, the master logs
+the present offset again.
 """
 
 from collections.abc import Sequence

@@ -5,6 +5,14 @@ the replicas have done lately, and not from the configuration. docs/internals/pr
 
 Texts have no commas or equals signs, at which clients split the values of INFO. They stay the same while their cause
 does, so that a watcher can print what has changed.
+
+Replicas exchange facts once a second, and within a tenth of a second when something changes. Facts count for 3 s
+(health.py). A replica also uses what a peer says of a third one, which was at most 3 s old when the peer said it. So
+nothing that has been broken for 6 s is counted.
+
+Voters and majority are those of the master's log, even at a follower that lags. While a change is in flight, the number
+is that of the old voters. After `recover`, a replica is no voter until it is admitted again: with three of five back,
+the majority is two, and the cell tolerates one failure.
 """
 
 from collections.abc import Collection, Iterable, Iterator, Mapping

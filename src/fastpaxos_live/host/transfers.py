@@ -2,6 +2,8 @@
 
 A peer's snapshot takes effect at the next start. So the process ends when the snapshot is complete. Only a
 witness also takes snapshots of instances that it has applied, as its own (copies.py).
+
+A snapshot is fetched by offset, since equal states give equal files.
 """
 
 from collections import deque

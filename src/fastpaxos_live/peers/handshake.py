@@ -12,8 +12,8 @@ the caller its PROOF. A PROOF, and the end of each HELLO, is an HMAC with a key 
 of the three messages this is, both nonces, and the message's content. So no message can be reflected, or replayed in
 another handshake.
 
-The side that dials numbers its connections. Of two connections for the same channel, the one with the higher number is
-valid.
+The side that dials numbers its connections, by process starts and then by calls. Of two connections for the same
+channel, the one with the higher number is valid.
 
 The lower id dials. Once the members were changed through the log, a HELLO states the newest ones that its sender knows,
 and the other side adopts them before it judges the sender. So after any handshake both agree on who is who. A replica
@@ -22,6 +22,30 @@ also calls a lower id that does not call it: such an *inquiry* only exchanges th
 Replicas of different lineages (`lineage.py`) refuse each other, and adopt no members.
 
 Two programs connect if each supports the level that the other one's disk needs, and neither serves below LEVEL_MIN.
+
+The checksums of these frames have seed 0. A proof is HMAC-SHA256(key, use, caller's nonce, callee's nonce, text), with
+the key of `secret.py`. `use` is one byte: 1 for PROOF, 2 for the callee's HELLO, 3 for the caller's. `text` is empty
+for PROOF, and for HELLO the frame from byte 8 up to the proof. HELLO names both replicas, so a call can't be relayed to
+a third.
+
+HELLO's payload is lines of `key=value`: `name`, and all that safety depends on: `members`, `fsync`, `slots`,
+`drift_permille` and `member_text`. Each side reports and refuses a different or missing value, and ignores unknown
+keys. The other lines are:
+
+* `fsync_logged`: the log has the policy of the cell, so `fsync` is not compared.
+* `witness`: the sender is one, since that wall time. Of two that would be a majority, the later one ends.
+* `generation`, `origin`, `founding` and `epoch`: the lineage of the sender's log.
+* `written_ms`: a wall time after which it has taken no write.
+* `process` and `lives=RUN:INSTANCE,...`: a random number of this run, and how far the disk got in its runs.
+* `notes=REPLICA:DISK:RUN:PROCESS:INSTANCE,...`: how far the peers' disks had got, which shows rollbacks.
+* `token_sha256` and `token_wait_us`: the hash of its token, and how long it waits for the end of a sub-lease.
+* The lines of `members.json` (docs/internals/formats.md), with which `members` is not compared. `members_applied=1`
+  says that the sender's own log has come that far.
+* `level` (in force), `level_needed` and `level_max`. In a cell that began at level 3 or later, `level` is called
+  `founded_level`.
+* `roll_call=1`: the sender only asks which release the other one runs.
+* `frame_version`, `log_version`, `snapshot_version`, `operations`, `frames`, `features` and `rules` have fixed values.
+  Release 0.7.0 requires them.
 """
 
 from collections.abc import Callable, Mapping

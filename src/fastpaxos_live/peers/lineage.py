@@ -14,7 +14,50 @@ A generation also has an *origin*. That of a restore names its backup: of two ba
 to a majority. So does each of two restores of one backup, which differ in their epochs. The origin of a recovery is its
 time: a log with later writes is its *rival*, and never gives way to it.
 
-docs/internals/roster.md has the reasons, and what differs between two foundings.
+docs/internals/roster.md has the reasons.
+
+Majorities are counted by name, among peers that have called or answered in the last 15 s. Learners and strangers don't
+count. Nor does an empty disk: it takes the lineage of the first peer that it meets, and would count that peer twice. It
+adopts a recovery only from a member that it has dialled, or it would pass the recovery of a copy on to the members that
+dial it. An address that a member has left is no proof either: the old machine may still be there. Where a restore parts
+the two, a caller counts only after the member of its name has not been connected for 2 s: it may belong to a restored
+copy whose file has kept this replica's address.
+
+A restored log has no epoch until a master has begun one in it. Three rules cover that time:
+
+* If a peer's notes say that this disk was rolled back, and one of the two has no epoch, they may be notes of another
+  restore's disk. So the replica refuses that peer, and gives way only to a majority. Fresh disks that are a majority
+  thus choose their epoch undisturbed, and a single one rebuilds.
+* A replica without an epoch treats a peer that its own notes accuse in the same way. One with an epoch only refuses
+  that peer until it has one, too: it must not give up writes for disks that were really rolled back.
+* A replica that gets its epoch closes the connections of peers that had stated another one.
+
+If a replica that the second restore forgot has no note of a fresh disk, and reaches it first, the two continue the
+first restore. No write of the second one exists by then.
+
+Lower ids dial every 0.1 s, and higher ones call back at once. So a recovered replica that its rivals can reach usually
+ends within its start-up wait.
+
+A cell that was founded or restored with an outdated file gives way to a majority of the earlier lineage's voters. There
+are three special cases:
+
+* A cell of one asks nobody when it begins, so it gives way to any member of an older founding whose generation does not
+  look later. With `bootstrap = "all"` it first waits 3 s for such a call. Writes to the second cell are then only in
+  the files set aside.
+* If the earlier lineage has its members from a file, as after a restore, the replica can't adopt them. It ends, and
+  rebuilds once its own file lists them.
+* A restored replica stays if a majority of the members in its own file is missing from the earlier one's, since it
+  would only rebuild from these. In any other case the voters that `restore --other-members` left out end the restored
+  cell, if a majority of them starts with its data.
+
+The generation of a restore has the time at which its day ends, and a recovery after it is later still. So a generation
+may look later than a founding that really came after it, and the age of the foundings decides where it can:
+
+* A restored disk does not give way to a younger founding, unless that has a later generation. The two refuse each other
+  until their operator decides, and each serves if it has a majority of its own.
+* A younger founding gives way to the majority of an older one's voters, also if that was restored. If it was recovered,
+  this holds only while that generation is ahead of the clock, or while the replica is a cell of one that has not begun.
+  Otherwise the callers may be a drill with a cell that was abandoned on purpose.
 """
 
 from enum import Enum, auto

@@ -11,6 +11,11 @@ new secret's key covers it: replicas with different seeds never connect.
 | finish | the new secret | |
 
 So replicas connect if they are at most one step apart.
+
+The key is HMAC-SHA256(secret, `handshake`), or without a secret SHA-256 of `cell ` and the decimal id. The seed is the
+first 8 bytes of HMAC-SHA256(secret, `table hash`). If the seed is not the secret's own, its 8 bytes follow `handshake`
+in the key. During a change, a callee tries two keys on the PROOF, and goes on with the one that fits. The log, and the
+loading of a snapshot or backup, do not depend on the seed.
 """
 
 import re

@@ -2,6 +2,18 @@
 
 Each process draws one, and its HELLO has only the hash. The token itself is sent when the process has died. So it needs
 no handshake: nobody can forge it, and a replay is still true.
+
+Each of these simpler rules would allow a stale read:
+
+* A reset, an EOF or a refused connection is a proof. A proxy or firewall makes these while the master serves reads.
+* The proof names a replica, and no number. The replica restarts and is elected, and the late proof ends the new grants.
+* The grant ends at once, though the master has lent sub-leases. A write then commits while a holder still answers
+  reads.
+* The number comes from a PREVOTE. That is not durable, so the next run may reign at it.
+* The grants of earlier masters end too, as by RELEASE. The dead one may never have served, and an earlier one still has
+  its lease.
+* A later HELLO, or the directory's lock, is a proof. A copy of the directory has both.
+* The watcher finds the master stopped or slow. It may go on.
 """
 
 from collections.abc import Mapping

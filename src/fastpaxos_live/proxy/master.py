@@ -2,6 +2,9 @@
 
 There is no timeout for a hang: nothing can be done before the cell has elected another master, and a long script looks
 the same. A wrong move costs time, never a write.
+
+The proxy asks each replica `FPL.PROXY MASTER` four times a second, and at once when one pushes that there is a new
+master. It moves to the one that calls itself the master with the highest epoch.
 """
 
 from collections.abc import Callable, Sequence

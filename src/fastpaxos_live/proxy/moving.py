@@ -1,4 +1,8 @@
-"""Takes a client from one master to the next. A write is never sent again: first its number is settled."""
+"""Takes a client from one master to the next. A write is never sent again: first its number is settled.
+
+MULTI, its queue and WATCH travel outside a session. After a move the queue is sent again, and the watch is lost. So an
+EXEC that was not done replies null if it has watched keys.
+"""
 
 from collections import Counter
 from collections.abc import Callable

@@ -1,4 +1,11 @@
-"""One proxy: its clients, their memory and sessions, and the moves of the master."""
+"""One proxy: its clients, their memory and sessions, and the moves of the master.
+
+Sessions are pooled by user, since a cell has too few for all connections. One returns to the pool only with its
+outcome: before that, its next number could overtake the write. A wait is split into five minutes each, so that its
+session can't expire. Only a logged record extends a session's ten minutes, so a request skips the log only within a
+minute of the last record. The proxy drops a session after three idle minutes. With a wait of five, one is left for
+settling.
+"""
 
 from collections.abc import Callable, Sequence
 from typing import NamedTuple

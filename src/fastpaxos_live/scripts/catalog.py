@@ -10,6 +10,16 @@ of an entry; but the next master may be a later program, so this layout is a par
 | `usage` | a `_Usage` |
 | `libraries` | for each one the lengths of its name and code, and both |
 | `digest` | the numbers of libraries and of functions, and the SHA-1 of that value |
+
+SCRIPT and FUNCTION run as scripts do, in their order. EVAL logs its source only the first time. Beyond 500 such scripts
+or 32 MiB, the one that was used least recently is dropped. SCRIPT LOAD is never refused, since the script may be the
+one that releases a lock or frees memory.
+
+A use writes nothing: only the master's memory has it. A new master goes by the queue until it has seen uses. So when a
+script is dropped, up to eight used ones that were ahead of it go to the queue's end.
+
+Loading a library has a budget of 20 million steps of Lua. The engine remembers the functions of each library beyond the
+end of an interpreter. A new master knows none, so it first tries the libraries whose code has the function's name.
 """
 
 import struct

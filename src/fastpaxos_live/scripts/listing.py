@@ -1,4 +1,8 @@
-"""DBSIZE, KEYS, SCAN and RANDOMKEY in a script: merge the real database with the keys that the batch has named."""
+"""DBSIZE, KEYS, SCAN and RANDOMKEY in a script: merge the real database with the keys that the batch has named.
+
+SCAN gives the keys that the batch has created with its first page. So it misses none, but an iteration that spans
+batches may list such a key twice.
+"""
 
 from collections.abc import Callable, Iterator
 from itertools import islice

@@ -1,6 +1,24 @@
 """Run one request on the master's copies: a script, a transaction, a costly command, or the request of a session.
 
 Both cores use this. A request either stands with all its writes, or has done nothing.
+
+* EXEC or FPL.MULTIOP with a script runs on the copies as a whole. Tests of watched keys need the record of created
+  keys, which only the real store has. So such a transaction runs only while its batch has no write.
+* For FPL.SESSION the master looks at the session first, and runs only a new request. Otherwise a repeated script that
+  takes a lock would find its own, and answer that it is taken. It logs the writes, and then a request of the session
+  whose operation, OP_REPLY, only gives the reply. One that is sent once and writes nothing logs no reply. A session
+  keeps a final error, and nothing of a run that is repeated.
+* PUBLISH is counted at once, and sent when the batch is applied. The master's driver answers INFO, PUBSUB and the other
+  commands about the server at once.
+* The rights to the declared keys are checked before the run, and those to each command when it is called.
+
+The meter counts a script's commands with their copies, and the interpreter its steps; each has the same budget. Against
+the limit on a request's writes, each write counts its keys and arguments, 20 bytes more, and up to 8 for each argument.
+A request that ends far beyond the memory limit is undone, and it is stopped early once it is another 256 MiB beyond.
+Running the batch's earlier writes on new copies counts against the batch's budget again.
+
+A script that ends with the error of a limit is undone only if one of its commands has got such an error, or if it has
+called FPL.FOLLOW: `import --follow` takes back a failed step with `ERR nothing was done`.
 """
 
 from collections.abc import Callable, Mapping

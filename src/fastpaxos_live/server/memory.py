@@ -1,4 +1,10 @@
-"""How much memory this process can use, and how it returns freed memory to the system in small steps."""
+"""How much memory this process can use, and how it returns freed memory to the system in small steps.
+
+The compiled core asks for huge pages for tables of 8 MiB or more, and for the heap once it has grown by 32 MiB
+(core/base/memory.pyx). Redis avoids them because it forks, and a snapshot here does not. A client's short request gets
+a buffer of its own size, since the unused part of a larger one would be resident. Where huge pages don't suit, this
+file sets the process's flag against them, which overrides all advice.
+"""
 
 import ctypes
 import gc

@@ -2,6 +2,9 @@
 
 A handler that may wait is a coroutine function. It runs at once until its first wait, and is cancelled when its
 connection ends. A script can't wait, so for its requests `until` and `in_steps` return at once.
+
+It waits with `request.until(condition, timeout)`, and asks another replica with `peers.ask`. Conditions are tested
+after each turn of the core, but only while a handler waits, so they cost other requests nothing.
 """
 
 from collections.abc import Awaitable, Callable, Coroutine, Generator, Hashable, Iterator, Sequence

@@ -4,6 +4,9 @@ service = Service(host, config, system)   # after `host.recover`
 host.tune(...)
 host.start(host.store(service.saving, ...), ...)
 service.start()                           # then the driver calls `handle`, `poll` and the `on_` methods
+
+The service has no I/O: it gets timers from the `Runtime`, and the kernel's figures from a `System`. It builds all parts
+once, and gives each only the parts that it uses.
 """
 
 from collections.abc import Callable

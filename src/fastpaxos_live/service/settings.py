@@ -1,4 +1,10 @@
-"""The values of the settings that are in force at one replica. The parts that a setting concerns subscribe to it."""
+"""The values of the settings that are in force at one replica. The parts that a setting concerns subscribe to it.
+
+Each setting is a row of config/settings.py, with a scope: the machine, the replica, or the cell. A row also has the
+level from which on all releases know its key. A replica that joins inherits each setting that is not about the machine,
+unless the cell's level is lower than that: it keeps them in its directory, which the previous release must still open.
+It then names the variables of the settings that it lacks.
+"""
 
 from collections.abc import Callable, Collection, Mapping
 from typing import Any

@@ -2,6 +2,14 @@
 
 The rounds are those of WAIT. The master knows of a sync in two ways: a replica has acknowledged an entry that only
 strict replicas acknowledge, or it has said how far its log is synced when the master asked.
+
+For that, a replica notes its applied instance with the end of its log, and reports that instance once a finished sync
+covers that position. No sync is made earlier for this. If the master is lost during a wait, the client's replica asks
+the voters itself.
+
+The core answers a WAIT for at most a majority in its place in a pipeline. It does the same for WAITAOF once an entry
+after the change to `always` is applied. It leaves that to the service again as soon as a new table is in flight, since
+a write behind the table may find a relaxed policy.
 """
 
 from collections import deque

@@ -1,7 +1,9 @@
 """Requests after MULTI that Python answers. Until EXEC each is a note in the core's queue, within its limits.
 
 An aborted or refused transaction must have no effect. So a note that has one runs *late*: after the commands on data,
-and only if those were executed. A placeholder keeps its place in their reply, which the core withholds meanwhile.
+and only if those were executed. A random placeholder keeps its place in their reply. The core withholds that reply, and
+all pushes behind it, until the placeholder is replaced. A transaction that only reads first passes the check of the
+lease.
 """
 
 from collections.abc import Awaitable, Callable, Iterable

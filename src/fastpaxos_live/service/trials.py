@@ -1,4 +1,8 @@
-"""Trials: settings that are logged with a deadline, at which the master removes them (docs/internals/settings.md)."""
+"""Trials: settings that are logged with a deadline, at which the master removes them (docs/internals/settings.md).
+
+Until a master can write, the trial lasts. The master ends it with a login of its own (`LOGIN_MASTER`), since the user
+who began it may be gone. Only settings that leave nothing behind can be tried: a lower `maxmemory` might evict keys.
+"""
 
 from collections.abc import Collection, Mapping
 from contextlib import suppress

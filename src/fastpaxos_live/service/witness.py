@@ -1,4 +1,8 @@
-"""The commands that a witness answers. It has no keys, and so no changes, messages or map of a cluster."""
+"""The commands that a witness answers. It has no keys, and so no changes, messages or map of a cluster.
+
+A witness has no subscribers, and the proxy does not connect to it. But it confirms messages, and its promise tells a
+successor of the last one.
+"""
 
 from ..interfaces import ReplicaDriver
 from ..spec.commands import Command

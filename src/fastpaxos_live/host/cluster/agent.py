@@ -1,4 +1,10 @@
-"""A replica's part in its cluster. It has tasks only while it is the master of a cell with a map."""
+"""A replica's part in its cluster. It has tasks only while it is the master of a cell with a map.
+
+A cell that has lost its data has lost the cluster's key, too, so it can't tell a poll from a stranger's request. Its
+description therefore has a *ticket*, which follows from its id and its secret. A cell with slots shows that ticket when
+an owner of other slots refuses its key. A replica whose log has never had a map then acts as with `cluster = true`,
+until it gets one. Polls are repeated every 50 ms, so they usually come before the first election.
+"""
 
 from collections.abc import Callable
 from hmac import compare_digest, digest

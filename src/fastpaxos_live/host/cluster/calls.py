@@ -1,4 +1,7 @@
-"""What cells and tools ask of a cell's master, by FPL.CLUSTER CALL, and what it replies. Both are MessagePack."""
+"""What cells and tools ask of a cell's master, by FPL.CLUSTER CALL, and what it replies. Both are MessagePack.
+
+The cells check each request against their own state. `cluster status` changes nothing, and takes the maps from INFO.
+"""
 
 from collections.abc import Callable
 

@@ -1,6 +1,16 @@
 """Finds the cells that belong with those that a tool was given, and tells a copy from the cell whose id it has.
 
 An id is no identity: each restored backup has it, with the cluster's key, and with the addresses of the other cells.
+
+So a cell's description has the revision of its last repair, and is believed by these rules:
+
+* A master that calls must have the same repair, and no lower epoch.
+* The reply to a poll counts unless its repair is earlier.
+* Another cell's news count with a later repair; or with the same one and a higher epoch, while the cell is silent.
+* A tool is believed unless another cell of that id still answers polls at the known addresses.
+
+Tools also look at each other address that a map has for one of their cells. They refuse if a second cell with that id
+runs there, and either side's cells in service know an address of the other side. Copies of all cells therefore pass.
 """
 
 from collections.abc import Collection, Mapping, Sequence

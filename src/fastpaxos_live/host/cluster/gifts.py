@@ -1,4 +1,10 @@
-"""When a source gave its slots away. The keys that had expired by then are its to report, the others the target's."""
+"""When a source gave its slots away. The keys that had expired by then are its to report, the others the target's.
+
+The source records the log time of the gift, and its answer has that time. The target keeps it with the slots as an
+*arrival*, to remove the keys that had expired by then in silence. A ready target delays removals by 10 s, since it does
+not know yet which are its to report. So a hand-over loses events only if it takes longer than that, or if the answer is
+lost until the source has begun its next move.
+"""
 
 from ...disk.tools.slots import RECORD_KEY
 from ...interfaces import ReplicaDriver

@@ -1,4 +1,20 @@
-"""Each master polls the master of each other cell: for its members, its hints, and the messages of PUBLISH."""
+"""Each master polls the master of each other cell: for its members, its hints, and the messages of PUBLISH.
+
+A poll goes to the client port. It returns when there is news or a message, or after a second, and a new master's first
+poll announces it. The master logs what it hears, so followers need no connections, and the address in a reply is the
+same at all replicas. On a full disk a cell therefore goes on naming former masters. A follower that is asked names its
+master, and `cluster repair` tells a cell of each master whose address it lacks. Cells log in with a random key from the
+map, which allows only these requests. Each request in flight has its own connection, which is kept for the next one and
+closes after five unused seconds.
+
+News include the members that a master does not hear. If a cell stays silent for three polls, the polling master logs
+all its members as down, until its next news. Messages have serial numbers, so the polling master sees a gap. A new
+master has no number yet, so the polled one tells it whether its predecessor had confirmed all.
+
+Only a cell's own claim to a slot can suspend its rival. Hints don't count, since a removed cell may keep those of an
+abandoned history. Instead, a master polls each unknown cell once that calls it, or that news name. The step is an
+ordinary suspension, which notes the rival in the text of the map.
+"""
 
 from collections import deque
 from itertools import islice

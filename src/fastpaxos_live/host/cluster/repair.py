@@ -1,4 +1,11 @@
-"""`cluster repair` without its I/O: it brings restored, recovered, wiped and overruled cells back into service."""
+"""`cluster repair` without its I/O: it brings restored, recovered, wiped and overruled cells back into service.
+
+A wiped cell joins as a suspended one before the maps are read, since a ready target waits for its answer. The cells in
+service get the addresses of the suspended ones, and each of these forgets all cells that took no part.
+
+Maps from backups lack the cells that joined later. Those go on polling, so a suspended master lists its callers, and
+the tool takes them in. If no cell is in service, it waits until each master has listened for two seconds.
+"""
 
 from collections.abc import Sequence
 from contextlib import suppress

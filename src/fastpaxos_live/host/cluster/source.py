@@ -1,4 +1,18 @@
-"""The source of a move: the stream of its slots, and the answer to the target that has loaded it."""
+"""The source of a move: the stream of its slots, and the answer to the target that has loaded it.
+
+The stream is in memory only. It ends with either mastership, after 10 s of silence, with a flush or a change of slots
+at the source, and with a change of level. Its snapshot holds a large collection by one reference, and sends it in
+pieces.
+
+The kept writes are the commands that ran, not the transaction or script around them, and evictions. So LPUSH to ten
+million members costs one LPUSH. Writers wait for a round whenever the queue has not shrunk by half of what was sent.
+Copying changed keys again would never end for a huge, busy collection. Splitting a cell through its learners would need
+all its memory twice, and could not merge.
+
+The final pause ends after two leases and three commits of each cell. The source's writes wait for three commits, and
+those to the moved slots for four. Removing expired fields takes a stamp. So while the source holds writes and has such
+fields, it makes no entry just to advance the log time, and the reads that need one wait.
+"""
 
 from ...spec import cluster as spec
 from ...spec.formats import SNAPSHOT_GIVEN_UP, SNAPSHOT_MORE

@@ -1,4 +1,23 @@
-"""The target of a move, which drives it, and the sweep that follows at either cell."""
+"""The target of a move, which drives it, and the sweep that follows at either cell.
+
+The two cells may have different clock offsets. So the target shifts the log times in each chunk by their difference,
+and writes travel with their wall time. A new offset ends the source's stream, and has no effect at a target that is
+loading.
+
+The target adds each piece of a collection to its key at once, since its own snapshots must contain a half-loaded one.
+While it loads, it removes expired keys and fields only up to the time of the last write that it has replayed, since a
+later one may renew them. The fields of its own hashes are exempt. It evicts no foreign key. A new master cancels the
+stream of a move that it abandons.
+
+Each part raises the target's stamp to the source's, and a moved key gets a new version. The old one can't stay: the
+compiled snapshot takes an entry with a low version for one that was there when it began. A restore raises the stamp by
+its time, and moves pass that on. So they also pass on the epoch, and the next restore adds only the difference.
+
+The wait for the source's log time takes at most two seconds, even if the source's clock has jumped since. Meanwhile the
+target holds requests for the slots, since some clients follow only three redirections. Taking slots resets the buckets
+of WATCH, since a watched key may have come and gone elsewhere. The sweep scans the table for keys of foreign slots,
+also expired ones, and logs their names.
+"""
 
 from contextlib import suppress
 from functools import partial

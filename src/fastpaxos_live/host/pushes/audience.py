@@ -2,6 +2,13 @@
 
 Each replica reports its own numbers to each peer, in numbered parts of which one is under way at a time. A peer that
 has missed the beginning of a report asks for a new one, and one that hears nothing for a while forgets the numbers.
+
+The reply of PUBLISH is needed in the middle of a transaction. So the core asks a function of the driver, if the cell
+has any subscription; this function must not call the core. A transaction can't be interrupted, so counting has a budget
+of work for each turn, and leaves out the patterns beyond it.
+
+A report also says whether the replica makes pushes of its changes. If any follower does, an idle master sends a
+heartbeat after each commit, which would otherwise wait for the next one.
 """
 
 from collections import deque

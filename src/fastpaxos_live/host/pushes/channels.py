@@ -1,4 +1,12 @@
-"""The subscriptions of this replica's connections, and the delivery of messages to them."""
+"""The subscriptions of this replica's connections, and the delivery of messages to them.
+
+Delivery leaves out no pattern: after an eighth of a step it can pause, and later notices wait for it. While any wait,
+each receiver counts 64 times as much against the publishers' turn, which slows them before the queue overflows.
+Connections that have gone lose their subscriptions in steps, too.
+
+A connection that may ask for the master, but lacks the right to a Sentinel's channel, *overhears* it: its subscription
+is in a table that only the replica's own announcements read, and no peer learns of it.
+"""
 
 from collections import deque
 from collections.abc import Callable, Iterable, Iterator, Sequence

@@ -1,7 +1,8 @@
 """The last messages of the cell, from which the subscribers of a proxy resume after a move.
 
 Such a connection gets its pushes in *parcels*: a push of a position, and of a string with the pushes before it. At
-another replica it names its last position, subscribes, and gets what came after that (docs/internals/proxy.md).
+another replica it names its last position, subscribes, and gets what came after that, for the subscriptions that its
+user may have (docs/internals/proxy.md).
 """
 
 from collections import deque

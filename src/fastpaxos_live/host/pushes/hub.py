@@ -1,4 +1,20 @@
-"""The pushes of one replica: it takes the core's notices in order, and tells the core what to report."""
+"""The pushes of one replica: it takes the core's notices in order, and tells the core what to report.
+
+A *notice* is a message, a change, or an operation of a tracked connection. The hub takes them in steps of about ten
+milliseconds, after a turn and before its replies leave. With the compiled core, `_compiled.pyx` does the same for each
+usual message, change and read, on the same objects, without Python bytecode. A connection that neither subscribes nor
+is tracked pays one test of a flag for each request.
+
+A loss has these effects:
+
+* If the ring of changes overflows (the change `lost`), all tracked keys are invalidated. Subscribers are closed if
+  keyspace events are on.
+* If the queue of notices overflows, or a replica with subscribers is stranded (`NOTICE_LOST`), all tracked keys are
+  invalidated, and the subscribers are closed.
+* Messages are lost by a gap, at the end of an epoch, or when 32 MiB wait. Tracked connections go on. Subscribers are
+  closed, unless their replica makes all that they hear. For lost messages of another cell, the master skips a serial
+  number, so that each replica finds a gap.
+"""
 
 import re
 from collections import deque

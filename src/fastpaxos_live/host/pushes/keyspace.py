@@ -1,4 +1,8 @@
-"""Keyspace events: each replica makes messages of the changes that it applies, for its own subscribers."""
+"""Keyspace events: each replica makes messages of the changes that it applies, for its own subscribers.
+
+The core reports each new table of users and settings in order with the changes of keys. So if a table turns keyspace
+events on, they begin with the next write at every replica that has subscribers.
+"""
 
 from ...spec.events import CLASSES, NAMES
 from .channels import Channels

@@ -1,4 +1,8 @@
-"""The patterns that have subscribers, indexed by their literal parts: a message meets few others."""
+"""The patterns that have subscribers, indexed by their literal parts: a message meets few others.
+
+They are indexed by their literal beginning and end, and then by the rarest literal part between those. A message looks
+up each part of its channel that has the length of such a middle, unless testing the patterns costs less.
+"""
 
 import re
 from collections import Counter

@@ -1,4 +1,12 @@
-"""Keys travel in batches if they are short, and else one by one."""
+"""Keys travel in batches if they are short, and else one by one.
+
+A batch takes strings, hashes, lists, sets and sorted sets of up to about 256 KiB. A compiled reader stops before any
+other record, and before one that is damaged or names a member twice; Python reads that one. Lines of JSON are read in
+this way, too, with msgspec. Python reads all of CSV and of other JSON.
+
+Larger collections, streams and hashes with fields that expire travel alone, as a `Compound` of Python objects. Except
+in JSON, a stream's messages stay packed in runs of up to 100, which become XADDs or the nodes of a dump.
+"""
 
 from collections.abc import Iterable, Iterator
 

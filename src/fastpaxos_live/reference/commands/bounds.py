@@ -3,6 +3,24 @@
 A replica does nothing else while it applies a batch, so the master computes these before it admits a request. They
 follow from the properties in spec/operations.py, unless the row there names a function of the command group.
 `handled_bytes` is a part of the effect of a logged MultiOp, so neither it nor what it calls changes within a level.
+
+A request runs on the copies if `handled_bytes` is too high, if its cost is above `COST_MAX`, or if its growth may pass
+the memory limit by far. If its `reply_bound` is too high, it waits for another batch, or runs on the copies if a few
+long members cause that. The log then gets its writes one by one, and no MultiOp. One that only reads goes the same way,
+so on a full disk it needs the reserve for reads. INFO's errorstats lacks the errors of its parts.
+
+A blocking request never runs on the copies, since it is one command. Transactions and sessions can't if they have
+FPL.CURSOR or FPL.STOPCHANGES. For these `handled_bytes` and the cost do refuse, and the growth of the memory is not
+checked.
+
+In `handled_bytes`, the parts of a MultiOp count as follows:
+
+* A value that a part returns or copies counts its length, and one that it only reads 1/16 of that. BITCOUNT and BITPOS
+  count their range and 4 KiB, and a test, a version or IFEQ its operand and 12 KiB.
+* APPEND, SETRANGE, SETBIT and BITFIELD count 1/8 of the length, plus what they add. Further changes of the same value
+  count about 2 KiB each; that holds for values of 256 MiB in all, until a part replaces or removes the value.
+* KEYS, and SORT with a pattern of keys, count 16 MiB; SCAN counts 1 MiB, and RANDOMKEY 64 KiB.
+* Members of collections count as weights.py says.
 """
 
 from collections.abc import Callable, Iterable, Sequence

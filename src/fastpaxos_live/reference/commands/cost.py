@@ -2,6 +2,10 @@
 
 Only the master computes it, so it may change with any release. `handled_bytes` can't serve here: it is a part of the
 effect of a logged MultiOp, so it can't follow the real costs.
+
+A read by itself may exceed `VISITED_MAX` and `CHANGED_MAX` if its cost fits twice `step_cost_max`. That holds only for
+commands that know their count beforehand (`afford_read`). The others stop counting at the limit, and rely on the
+refusal.
 """
 
 from collections.abc import Callable

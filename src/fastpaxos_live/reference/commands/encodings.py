@@ -1,6 +1,10 @@
 """Redis's settings for its encodings, and what OBJECT ENCODING says by them. They never decide how a value is stored.
 
 They belong to the process, and replicas may differ in them. So a write may use one only while it is encoded.
+
+OBJECT derives an encoding from the value and the kind of its last write. So a SETBIT or BITFIELD that changes no bit
+keeps the encoding, the copy of a small number counts as shared, and numbers in a list count as text towards
+`quicklist`.
 """
 
 from dataclasses import dataclass

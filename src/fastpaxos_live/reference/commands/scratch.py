@@ -4,6 +4,10 @@ A key is copied in when a write first names it. From then on only the copy count
 operations run as they will when they are applied, at the same time and with the same versions. The copy of a large
 collection shares its trees, and that of a long string which is about to be replaced has no value. Of one that is
 changed in place the compiled core copies only some pieces, and this one counts the same cost.
+
+A read of keys without copies runs on the store. FLUSHDB detaches a scratch database from the real one, and SWAPDB swaps
+their origins. Partial copies are for strings of more than 16 KiB, in pieces of 4 KiB; a command that may use or move
+all of the value completes the copy first.
 """
 
 from collections.abc import Iterator

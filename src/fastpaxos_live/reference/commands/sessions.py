@@ -3,6 +3,8 @@
 A session is an entry of a database that no client can select. Its value is the number of the last request, and the
 reply to it. So snapshots, checksums, expiry and the scrubber work as for keys. Whether a
 request was executed is decided here, where log entries are applied: two copies of it may be in flight at the same time.
+
+A session's id includes the time, so that a cell restored twice from one backup never issues it again.
 """
 
 from ...codec.check import is_repeatable

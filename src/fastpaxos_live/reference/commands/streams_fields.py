@@ -4,6 +4,10 @@ An entry is the array that a reply has. From LEVEL_TEMPLATES on most are *short*
 as many others. A *template* in TREE_EXTRA is the array with these names and empty values. A short entry has the number
 of its template (1 byte), the size of its array (2), and each value after its length (1, or STREAM_LONG_VALUE and 2).
 So its array is longer by less than its template.
+
+A stream has up to 16 templates of at most 2 KiB, and keeps them for as long as it exists. An entry is stored whole if
+it finds no template, exceeds 8 KiB, or was stored below level 6. So are the first two of a new stream. Snapshots and
+moves carry these records as they are.
 """
 
 from collections.abc import Iterable, Mapping

@@ -2,6 +2,12 @@
 
 An operation's function `visits` bounds the members that it returns or visits in the state as it is. Pending writes, or
 the earlier parts of a MultiOp, may add some, or give the key another collection.
+
+A member that a part of a MultiOp may visit counts its bytes and 68 more, or 224 if it may be added or removed. Where a
+command takes some members, each counts as long as the longest one of the collection. An entry of a stream, and any
+member for DUMP, also counts the longest template that the key may have. LPOS without MAXLEN, LINSERT and LREM count all
+members, as does a search around a member of a key that an earlier part has added to. GEOSEARCH and GEOSEARCHSTORE count
+each member once more for every 32 words, which may be edges of a polygon.
 """
 
 from collections import Counter

@@ -3,6 +3,14 @@
 Each FETCH has one reply: a part of the log, then FETCHED. The next FETCH asks for the entries after that part, so the
 peer can send them before it arrives. That FETCH then only acknowledges the previous part, and widens a window that
 doubles with each round trip. Any other FETCH resets the window to a single part. A learned entry is not a vote.
+
+A part has 1 MiB, and the window grows to 32 parts. If a peer has nothing or does not answer, the next one is asked,
+with exponential back-off for the time-outs of each connection. A peer reads a long entry only once at a time for each
+asker. It says that it has begun, and the asker then waits a second for each 32 MiB before it turns to another peer.
+
+A link may be too slow to carry the writes twice. So the master withholds new ACCEPTs from a follower that is catching
+up from entries no longer in memory; to Paxos they are lost. After it has resent ACCEPTs, the master ignores that
+follower's NACKs until it answers a later heartbeat, which proves that the ACCEPTs have arrived or are lost.
 """
 
 from collections import deque

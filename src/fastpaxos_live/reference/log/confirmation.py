@@ -2,6 +2,10 @@
 
 Its questions are numbered in *rounds*. Once a round is confirmed, no replica had committed more than this one when the
 round began. Questions use channel 1, and are answered from memory, so they wait for no entry, disk or boost.
+
+Only the quickest replicas are asked: those who made the last majority. All are asked once in a heartbeat period, and
+when an answer is late by a millisecond and three round trips. A new round may begin a quarter of a round trip after an
+open one, but not beside a late one.
 """
 
 from dataclasses import dataclass

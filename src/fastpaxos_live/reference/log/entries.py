@@ -2,6 +2,11 @@
 
 Compaction removes the entries that a snapshot covers (PML 5.5). The log on disk then starts at a write group from which
 on it has the last record of each later instance.
+
+The index has 16 bytes for each applied instance, so catch-up reads exactly the chosen frame. The compiled core copies a
+batch into the write group, and a short one into each link's buffer. It sends one of 32 KiB or more straight from the
+ring, and copies it only if its place there is needed first. So no slow follower or disk pins another's memory. A
+follower's ring takes over the buffer in which a long entry arrived.
 """
 
 from dataclasses import dataclass, field

@@ -2,6 +2,9 @@
 
 An *extent* is a part of the log whose entries have consecutive instances, one number, and ascending positions. An
 instance and a number identify a value, so a reader finds the entries among the other records there.
+
+The witness knows the places of at most its last 262,144 entries, and before those one extent for each MiB of log. A
+reader follows the log hash from the extent's beginning.
 """
 
 from bisect import bisect_right

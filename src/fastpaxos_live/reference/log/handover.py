@@ -4,6 +4,17 @@ The master asks all peers to pause: they hold back new requests, and answer when
 It holds back those of its own clients, too. When all is quiet, and a voter has all entries, it resigns in favour of
 that one. If that takes too long, all go on as before, and the next attempt gets more time. To the protocol, a pause
 only delays requests.
+
+The master begins only with a successor that has answered, and had all entries, within a lease and a commit. It does not
+wait for a peer that has been silent for a lease. It gives up after two leases and four commits, or as soon as the
+answers show that the successor or a majority can't take part in an election. A follower ends the pause when it has
+promised or follows another replica, when the master gives up, or a lease after the master's deadline. If the successor
+fails after the RELEASE, the others run for election after the time that any candidate gets.
+
+A pause belongs to one number, so a boost begins it again, and the periodic boost waits for the end of the attempt. A
+slow link or disk may need more than two leases every time, and then the master could never be removed. So each time-out
+doubles the bound for that replica's next attempts, up to 16 leases, until one succeeds. If a client holds up even those
+by reading nothing, the operator can stop the master, which then goes without a hand-over.
 """
 
 from dataclasses import dataclass

@@ -4,6 +4,11 @@ A members entry in the log names the disk of each replica; from then on, votes f
 replica that lost its disk, or a part of it, gets a new disk id and catches up without voting. The others then choose a
 members entry that names its new disk. An operator changes the voters by a managed entry; after it the configuration no
 longer counts.
+
+At first only the master may know that a change is chosen. So a voter that has heard no master for two election timeouts
+asks all peers for entries, and a removed replica answers for as long as it runs. A peer that lags may still hear a
+master: one that the old voters elected, and that can't enlist enough of the new ones. So a replica that is asked for
+entries beyond its next one asks back.
 """
 
 from collections.abc import Iterable

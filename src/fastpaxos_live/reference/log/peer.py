@@ -3,6 +3,9 @@
 A follower that lags still answers heartbeats, so it looks as healthy as the others. But it can't acknowledge a new
 entry, and each ACCEPT takes bandwidth that it needs for catch-up. So the master pauses its ACCEPTs. Safety does not
 depend on that: to the protocol, a withheld ACCEPT is a lost one.
+
+Bulk data never blocks a channel for long. Forwarded replies and parts of snapshots take turns in frames of 256 KiB, and
+the kernel holds no more than that unsent.
 """
 
 from dataclasses import dataclass, field

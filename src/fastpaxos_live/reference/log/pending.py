@@ -1,8 +1,9 @@
 """Received frames that wait: entries for a later turn, and frames about snapshots for the driver.
 
-A few bytes of log can take long to apply, and a peer can send megabytes at once. So each turn has a budget of work, and
-further entries wait here. Heartbeats and replies to forwarded requests overtake them. Learned entries also wait while
-the disk is behind: that is backpressure on the peer, which would have to send dropped ones again.
+A few bytes of log can take long to apply, and a peer can send megabytes at once. So each turn has a budget of 16 MiB of
+work, and up to 64 MiB of further entries wait here. Heartbeats and replies to forwarded requests overtake them. Learned
+entries also wait while the disk is behind: that is backpressure on the peer, which would have to send dropped ones
+again.
 
 To the protocol, a frame that waits is one that the network has delayed.
 """

@@ -1,4 +1,13 @@
-"""Free space on the disks of this replica and its peers. Writes are refused while a new master can still take over."""
+"""Free space on the disks of this replica and its peers. Writes are refused while a new master can still take over.
+
+A full disk drops new entries, except those without which a new master would never serve: entries that it takes over,
+its epoch entry, an entry that has found no majority for a lease, the empty entry that brings a follower to its number,
+and learned entries that this log has already accepted. So a master admits a write only while there is space for it
+twice, and for all that is in flight once more. A full log also records its commit index at once, since no later write
+may carry it, and after a restart the replica would propose chosen entries again.
+
+The driver reports a full disk as a log position, so the core can refuse writes in time and keep a reserve.
+"""
 
 from dataclasses import dataclass
 

@@ -2,6 +2,13 @@
 
 A sub-lease comes with a *horizon*: a time that the master's clock does not pass before the sub-lease ends. A key that
 expires later is alive for the holder's reads.
+
+If no ACCEPT follows a commit, the master sends the commit index at once, since the holders' reads wait for it. A holder
+forwards a read whose index is not applied within a heartbeat period.
+
+A follower that answers more than a heartbeat period later than a majority gets no sub-lease. One that ran out without
+being returned is not renewed for two election timeouts, so a flapping link stalls writes for less than a tenth of the
+time. Safety needs neither rule.
 """
 
 from dataclasses import dataclass

@@ -8,6 +8,9 @@ miss a burst would wait as before. Shorter intervals would only cost processor t
 A deep pipeline has a price in two cases. A script waits until all entries are applied. Heartbeats queue behind many
 bytes, and a near link may be thin. The pace is then *sparing*: entries leave no more often than a disk syncs, and one
 at a time unless a round trip takes longer.
+
+What is in flight must fit into a promise. Small frames have a reserve in the channel, because an epoch entry may follow
+the largest possible entry.
 """
 
 from dataclasses import dataclass

@@ -3,6 +3,13 @@
 A request is checked when it is parsed, and again before it is executed if the users have changed meanwhile. A
 transaction is checked again as a whole. The master checks what other replicas forward, since they may lag. Applying a
 log entry checks nothing. Requests that the driver answers are checked there.
+
+A login is a number for one user with one of its passwords. A connection that has given a password has two logins: that
+of the password, and that of its user's `nopass`, which any password fits. Whichever is valid counts. A frame names
+both, since the master's table may be newer than the follower's.
+
+The check covers the commands and keys inside FPL.MULTIOP and FPL.SESSION. At EXEC it goes by the number of each queued
+command. The arguments are gone by then, so a rule for a first argument allows the whole command.
 """
 
 from collections import deque

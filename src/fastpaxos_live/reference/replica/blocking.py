@@ -2,6 +2,25 @@
 
 The request stays the client's current one. Each *try* executes it as an ordinary request, here or at the master. The
 reply of a try that found nothing is taken away, and `waiters.py` decides when the next one is due.
+
+A try begins when all earlier requests have their replies. A woken waiter is tried even if its client does not read,
+since it would hold up the others.
+
+XREAD's first `?` is followed by the ids for which `$` stood in that state, and they replace the request's last
+arguments. The local state would not do: a follower may lag behind an XADD that was acknowledged before the request
+began. If that try ran at the master, the connection's replies wait for the lease check as after any read. So they do
+after a pop from missing keys (futile.py).
+
+A copy of a session's request may take the element for a retry that waits elsewhere, whose key then looks empty. So a
+waiter in a session tries every 15 s in any case, and finds the kept reply.
+
+A client that has sent a FIN may be gone, so it must not wait. The edge reports the FIN as soon as the kernel does, even
+if unread requests come before it. Earlier requests and a first try still run, but a parked waiter gets no further try,
+and its connection ends.
+
+The driver makes pushes between two turns, so a pop's reply would overtake the invalidations of writes in the same
+entry. If a tracked connection has had to wait, its replica therefore holds the reply back until it has applied the
+instance of the pop, and then for one turn. XREAD is not held: its reply has to precede the invalidation of its own key.
 """
 
 from collections.abc import Callable

@@ -1,4 +1,14 @@
-"""Clients: their state, the batch in which they wait (PML 4.2), and the order in which they run."""
+"""Clients: their state, the batch in which they wait (PML 4.2), and the order in which they run.
+
+If a client does not read, its requests are buffered, not its replies: a few kilobytes of GETs could pin gigabytes.
+Reads behind a write are answered from its batch, at most 64 or 1 MiB for each connection, with their size bounded in
+advance. A request is bounded by its bytes on the wire, so each accepted one fits the buffer. A reply is counted in the
+same step that writes it, since a miscount between master and follower would give every later reply to the wrong
+request.
+
+The compiled core keeps freed buffers as spares (core/base/spares.pyx), up to a quarter of the memory that clients may
+still use. A spare that a long request has taken returns its unused pages every second.
+"""
 
 from collections import deque
 from collections.abc import Callable

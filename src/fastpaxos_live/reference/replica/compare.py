@@ -5,6 +5,10 @@ hash of the master's state, and a follower that has applied exactly the same ins
 the next heartbeat confirms a match. After a mismatch either may be wrong, and both ask the other replicas for their
 hashes. A replica that differs from a majority must stop. Without a majority the scrubber speeds up, to find a corrupted
 entry. A witness has no state to compare, and does not count.
+
+After a short pass the scrubber pauses, for up to a second. A replica that has been idle for a second rests after each
+pass for as long as it has been idle, at most 50 s. If it has no peers, its heartbeats then come only twice in a lease,
+unless a key is about to expire.
 """
 
 from collections import Counter

@@ -2,6 +2,11 @@
 
 Each wait ends after `write_timeout_us`. But many clients send a request again after 5 s, and it would then count twice.
 So in an *outage*, when this replica knows of no majority, a request is answered `wait_majority_us` after its arrival.
+
+An outage begins when the replica has had no word of a majority, or of a master, for as long as a master takes to
+resign. An announced long step and a long entry that is being taken count as word, and a pause of its own process does
+not count as silence. Each wait then ends 3.8 s after the request's arrival, and later waits of that connection end at
+once. While the log stands still, the time before a write's batch counts towards its timeout, too.
 """
 
 from ...spec.limits import INSTANCE_MAX, OUTAGE_LOOKS

@@ -2,6 +2,13 @@
 
 If +OK, +QUEUED or +PONG waited for the master's replies, each of them would end the batch of a pipeline. So the reply
 joins the stream as a request, and the master sends it back. It has the database of the next requests, too.
+
+The stream thus orders all replies, and the follower need not find where one of the master's ends. An echo is kept like
+any request. If the stream ends, the follower gives the reply itself, since the MULTI or SELECT has had its effect. TIME
+is no echo: it waits for the replies before it.
+
+Each frame names the database of its first request. The master takes that only if no earlier request is left, and a
+follower sends requests again with the database of the first one.
 """
 
 from ...codec.reply import array, bulk

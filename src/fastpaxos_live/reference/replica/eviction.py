@@ -1,4 +1,33 @@
-"""Eviction: the master chooses keys, and logs their removal at the end of a batch (docs/internals/eviction.md)."""
+"""Eviction: the master chooses keys, and logs their removal at the end of a batch (docs/internals/eviction.md).
+
+The bytes of evictions in flight count as free, since the store shrinks only when they are applied. So do the tables
+that a store frees when it has lost these keys: after a lower limit, a large table would take the place of the keys that
+fit. Nothing is chosen while expired keys wait for their removal, since these make room without a loss.
+
+The master compares 64 keys at a time, and takes the 4 that the policy ranks lowest, with the version as the second
+criterion. Each database gives its share of the samples, so a small one that is in use is not emptied. For the
+`allkeys-` policies a cursor of SCAN goes round each table. The `volatile-` ones draw by rank from the tree of
+deadlines. One log entry makes 128 such comparisons at most, and one more for each of its operations.
+
+A database's *ceiling* is the number of keys above which its next table would exceed the limit. A table of at most 1/64
+of the limit always fits, and a database without candidates has no ceiling. The store knows nothing of this, and grows
+whenever an entry needs it.
+
+* Near a ceiling, keys go until there is room for 1/64 of the candidates, or the next table fits. Victims come from all
+  databases, so cold keys elsewhere pay for the table of one in use, and a few locks among keys that can't be evicted
+  stay.
+* A write waits if the keys that the store lacks may exceed the ceiling, together with those in flight: OP_EVICT comes
+  last in a batch, which is too late.
+* That number is only a bound, since a condition may fail, and a key may be named twice. So if more keys would have to
+  go for a write, it runs on the copies, as a script does.
+* A request that adds more keys there than fit is undone, also after a long step. It waits until so many have gone, and
+  runs again. Its highest number counts, since a table does not shrink back. A script may add more keys each time, so
+  all runs share one `write_timeout_ms`.
+* The first in the queue for room keeps the room that it waits for, or a stream of small scripts would take it each
+  time.
+* A blocking request, and one that moves a cursor of the feed, can't run on the copies, and waits for room for its
+  bound. So does a request whose own bytes may exceed the limit by more than a quarter, which the copies would refuse.
+"""
 
 from collections.abc import Iterator
 from dataclasses import dataclass

@@ -2,6 +2,20 @@
 
 The driver parses a call, and the core answers it. Watchers take turns within a budget of their own, so neither many of
 them nor a long search holds up the replica.
+
+A replica has every change from its *floor* to its *end*. The floor is where the history began, the end of the loaded
+snapshot, or the last change that was dropped, whichever is latest. A cursor is judged in this order:
+
+1. NOHISTORY if it names another history and is not beyond the end: this replica has applied that position, and the
+   history there is another one or has ended since.
+2. NOHISTORY if it names another history that is older than the log time: one that begins in an entry still to come
+   can't be.
+3. If it is beyond the end, the replica lags. The call waits, and then gets TRYAGAIN.
+4. TRIMMED if it is below the floor, since there may be a gap.
+
+A replica that is cut off would show no changes for ever, so it answers CLUSTERDOWN once it has had no master for
+`wait_master_ms`. Waiting calls are visited after an entry is applied, and at least ten times a second, to notice closed
+connections. Their budget in a turn is as large as that of all other requests, and one call may use a quarter of it.
 """
 
 from collections import deque

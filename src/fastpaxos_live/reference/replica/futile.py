@@ -1,4 +1,15 @@
-"""A write that will do nothing needs no log entry. docs/internals/protocol.md has the argument, under "Leases"."""
+"""A write that will do nothing needs no log entry.
+
+If no write is under way, and the mere presence of its keys shows that a write will do nothing, its own function answers
+it as a read. That holds only for pops from missing keys, and for SET NX of a key that exists; in a session only if the
+request is sent once (docs/internals/proxy.md). The rule is narrow for these reasons:
+
+* Behind a write in flight, the request could overtake that: a push times out, and a pop on a new connection finds
+  nothing.
+* Nobody reads the replies of DEL, SADD or SET XX, so a frozen clock could lose such a write if it relied on the lease.
+* A forwarded request leaves no mark without an entry, so after a failover later writes of its stream would get errors.
+  Only the try of a blocking command is surely alone on its stream.
+"""
 
 from ..commands.apply import is_futile, may_be_futile, reads_expired, run_futile
 from ..commands.sessions import unrecorded

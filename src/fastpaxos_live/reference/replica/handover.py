@@ -1,7 +1,9 @@
 """The clients' part in a hand-over (log/handover.py): new requests wait, and those under way come to their end.
 
 Two things would keep a stream from ending without harm: replies that the master holds back because the client does not
-read, and the tests of watched keys, which the master keeps. The origin fetches both.
+read, and the tests of watched keys, which the master keeps. The origin fetches both before it answers the PAUSE. It
+takes replies up to half of the limits for its buffers. It takes the tests only if it has forwarded nothing on that
+connection since, so they are complete.
 """
 
 from ...codec.frames import Frame

@@ -3,6 +3,16 @@
 A lease shows that, or a confirmation by a majority (log/confirmation.py), or a later write of the same connection that
 takes effect. If the mastership ends first, the replies are withdrawn, and the next master gets their requests.
 The reply to a PUBLISH also waits for its receipts (receipts.py).
+
+Before they are withdrawn, the replies wait for the connection's writes in flight. Only the reads at the end of the
+output go to the next master, as a stream that has ended before they were sent. The others get TRYAGAIN, since a later
+reply can't wait behind them. So does an EXEC with tests, which this master has renewed, or with commands that run after
+it, and a blocking request whose try found nothing. The connection is closed only where an error would be false or
+unseen: after a PUBLISH, a transaction that has changed the database, or CLIENT REPLY. With leases no request is kept,
+so it is always closed.
+
+While a connection's question to the majority is under way, its next request waits. Otherwise a client that always sends
+more would never get a reply.
 """
 
 from ...codec.ops import op_code, op_counts, op_decode, op_has

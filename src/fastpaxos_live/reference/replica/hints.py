@@ -1,6 +1,15 @@
 """Hints: the places that waiters of other replicas have in the master's lines (docs/internals/blocking.md).
 
 A hint only delays younger tries. The master never pops for it, so a wrong one costs time, and nothing else.
+
+The master's own waiters are always quicker than a follower's, which would starve. So a forwarded try leaves a hint,
+which keeps its place for as long as the replies are `?`. It ends with any other reply, with the request's timeout, or
+with its stream.
+
+A try at the master, its own or forwarded, yields to older waiters, of which it looks at no more than 64. It waits if
+the key's elements, with those about to come, are too few for it and them, and one of them at another replica has yet to
+try. A waiter that is younger than a hint is not woken for pushes in the open batch. After two heartbeats the try goes
+on, and that replica's hints in that line are ignored until they have tried again.
 """
 
 from itertools import islice, takewhile

@@ -1,6 +1,22 @@
 """Long steps: the master announces a request that exceeds an ordinary step, so that nobody takes it for dead.
 
-A long step lasts from its announcement until a majority has applied its entry. docs/internals/scripts.md has the rules.
+A long step lasts from its announcement until a majority has applied its entry. docs/internals/scripts.md says why it is
+safe.
+
+1. The request has exceeded an ordinary step. It stays unanswered, and the batch before it is proposed.
+2. When all entries are applied, the master sends BUSY, which announces `busy_ms_max` plus the election timeout.
+3. In the next turn, when that has left, the request runs as the first of its batch. BUSY is repeated before its entry,
+   and then with each heartbeat.
+4. The step ends, by BUSY with 0, when a majority has the entry, and answers a heartbeat that was sent after the master
+   applied it. The next long step waits as long as this one took.
+
+Meanwhile the followers keep forwarding. The master hears its own BUSY, so it neither resigns nor boosts, and its last
+write does not count as stalled. A broken connection, a RELEASE or the master's own pre-vote ends the wait at once. A
+master that gets no answers stops repeating BUSY after three times the announced time.
+
+A successor that has heard BUSY, but not its end, may inherit the entry. So it goes on with step 3 while it takes over.
+A successor that has restarted meanwhile, or that must fetch the entry because it is chosen, applies it unannounced,
+which may cost another election. A hand-over that meets a long step may time out.
 """
 
 from ...spec.limits import INSTANCE_MAX, SPAN_US_MAX

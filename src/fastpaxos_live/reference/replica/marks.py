@@ -2,6 +2,11 @@
 
 So a follower whose master dies still learns the outcome of each request, from the log that it applies anyway. The
 marks are the last operation of their entry. It changes nothing, and is not counted.
+
+A request before the last mark gets TRYAGAIN if it has no reply of its own. That happens to a refused write, a script
+that wrote nothing (unless its reply is short, and its batch has written before), and a read after the users have
+changed. It also happens to a read beyond a budget, since applying an entry can't pause: by their bounds, the reads may
+return or scan 4 MiB for a stream, and 16 MiB for an entry.
 """
 
 from collections.abc import Iterator

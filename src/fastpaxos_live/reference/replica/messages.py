@@ -2,6 +2,14 @@
 
 The reply to a read that has published waits for `receipts.py`. A message in a write is *logged*, and confirmed by its
 entry. `arrivals.py` has the receiving side.
+
+A transaction that only tests and publishes waits for a log entry as well, since the lease check could hold back its
+reply but not its message. The master repeats its last serial number four times a second, and when a link opens. It does
+that on the channel of the messages, since a heartbeat would overtake them.
+
+In a cluster, frames also count the messages for the other cells. So a new master knows how many its predecessor had,
+and reports a gap to a cell that has fetched fewer. A hand-over gives those cells 50 ms. A master tells another cell
+that it has got messages only when its own replicas have sent receipts for them.
 """
 
 from ...codec.check import sound_size

@@ -1,4 +1,17 @@
-"""Which scripts and functions have only read so far. That chooses the way of a request, and never its result."""
+"""Which scripts and functions have only read so far. That chooses the way of a request, and never its result.
+
+The master remembers such a *reader* by a hash of its source or name. Each of its commands is tested for due keys at the
+log time, as a GET is. Otherwise it would miss a lock whose renewal is in flight, and a later GET would find that lock.
+If a key is due, or the script writes or sees a time after all, it runs to its end, since stopping it would cost the
+interpreter with all compiled scripts. Then its writes and its reply are dropped, and it waits like any script. Except
+for a due key, that happens once for each script, until the libraries change. A dropped run of a function costs its
+library the variables. So FCALL never runs early, and a function of FCALL_RO stops being a reader when any of its runs
+is dropped.
+
+Readers also wait like any script once they have had 10 ms of a turn, while a client monitors, and while the store is
+over its memory limit. In the first case the waiting scripts get the next turn to themselves, so that no turn holds two
+whole steps.
+"""
 
 from xxhash import xxh3_64_intdigest
 

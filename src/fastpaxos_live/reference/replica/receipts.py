@@ -2,6 +2,15 @@
 
 A receipt counts if its sender had promised just the master's number. Each later promise of that replica then names the
 serial number (log/serials.py). docs/internals/pushes.md has the argument.
+
+Each of these simpler rules is wrong:
+
+* A heartbeat confirms a message. It overtakes the message, on the other channel.
+* Any receipt counts. Its sender may have elected the next master already.
+* A restarted replica has confirmed nothing. It and the dead master may have been the majority.
+* All replicas take logged messages from the log. After `PUBLISH a`, a script's entry overtakes the frame of `a`.
+* A PUBLISH without a reply is sent to the next master. Some subscribers get it twice.
+* Each failover closes all subscribers. They lose what is published until they are back.
 """
 
 from ...codec.frames import Frame

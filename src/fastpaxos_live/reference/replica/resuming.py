@@ -3,6 +3,20 @@
 The origin keeps each request of a marked stream until its reply has come. If the stream ends before, it is undecided
 until the origin applies an epoch that began above the stream's number. By then `marks.py` has made the replies up to
 the last write that took effect. The other requests have done nothing, and never will, so the next master gets them.
+
+Each of these simpler rules is wrong:
+
+* Any later epoch decides. A follower that lags applies the beginning of the very epoch to which it has sent, and an
+  INCR counts twice.
+* A master that is elected again goes on with old streams. Their origin has sent those requests again.
+* Reads are simply repeated. If in `LRANGE q 0 9`, `LTRIM q 10 -1` the trim took effect, ten elements are never seen.
+* Every unmarked write is sent again. If `SET k` got OOM, and `DEL k` was done, k comes back.
+* PUBLISH is a read. It has no mark, so it would be sent again, and delivered twice.
+* A request is sent again whose long step has not ended. It may have killed the master, and would kill the next. So it
+  gets TRYAGAIN, unless a BUSY has said that the run is over.
+* EXEC is sent again. The tests of WATCH were at the old master, so it would run without them. It gets null instead.
+* A stream goes on after a part of a reply. SCAN or SRANDMEMBER answer otherwise at another replica.
+* The connection just closes, in place of UNKNOWN. Some libraries then repeat the write unasked.
 """
 
 from collections.abc import Iterable

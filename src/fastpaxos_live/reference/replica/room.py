@@ -6,6 +6,14 @@ the entries that evict keys for them.
 
 The queue only decides the order. Its clients are parked like others, and so notice a timeout or another master. One
 whose request has ended meanwhile leaves when it is the first.
+
+The clients' shares need not be equal, since the work of a turn is bounded. The queue has its own budget of work in each
+turn, so busy readers can't stall it. Three kinds of requests pass it:
+
+* Scripts have their own queue.
+* Any write passes one whose reply does not fit into the batch.
+* Writes that need no memory pass those that wait for eviction or expiry. They then have no order among themselves: a
+  bulk DEL that fills every batch can hold up a pop until the store is below its limit.
 """
 
 from collections import deque

@@ -3,6 +3,35 @@
 So a script sees exactly the state to which its writes are applied. Meanwhile other writes are held back, and then join
 that batch behind the scripts. A script that has only read so far runs at once, like a read.
 docs/internals/scripts.md has the argument.
+
+Even if they only read, long steps, transactions, sessions and the scripts of clients with tracking go through the log.
+If scripts are left when the batch's budget is spent, an entry is proposed even without writes: applying it gives them
+their next turn.
+
+The batch gets, in this order: the writes that it had, the scripts, the writes that have waited, the scripts behind
+those in their pipelines, more writes, and the pops for whatever all these have pushed. If the scripts fill their batch,
+the writes get the next one to themselves, so neither kind starves. A write that follows a script in a pipeline enters
+the batch at once, with its ordinary admission, hook and mark. Without scripts, a write pays for one test of a flag.
+
+Before each script, the copies run the writes that have entered the batch since the last one, at most 256, within the
+batch's budget. That includes writes to other keys, since each takes a version, on which SPOP and the like depend. The
+copies can't show the effect of a session's request, a watched transaction, a change of users, or a write whose slot has
+moved away meanwhile. A batch with one of these leaves without waiting, and the scripts begin the next one. So does the
+script of a tracked client behind its own writes, which tracking would see in the wrong order.
+
+Once the scripts of a batch have taken 10 ms (`SCRIPTS_COST_MAX`), the next one waits for the next batch. As in any
+batch, the first changes of 16 MiB of long strings come on top.
+
+If the store goes over its memory limit while scripts wait, by writes in flight or by a lower limit, the scripts keep
+their place until keys are evicted, for at most a tenth of `write_timeout_ms`. Meanwhile they also hold back writes that
+need no memory.
+
+A request draws the microseconds of TIME from a counter when it first asks. The counter spans all batches of one log
+millisecond. It begins at a hash of that millisecond and the cell's id, below 900. Otherwise lone scripts would all end
+in 000, and cells would draw the same. The clock offset is added afterwards. While FPL.FOLLOW holds the time there is no
+counter. A spent counter stops all scripts but readers: only a run shows which ones ask, and a function should not run
+twice. If a new master's clock is behind the log time, it moves that past a spent millisecond, at most once in each
+millisecond of its clock.
 """
 
 from collections import deque

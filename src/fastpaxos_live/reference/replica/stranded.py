@@ -2,6 +2,9 @@
 
 Requests then still get an answer, from the master or as an error. But clients that wait for a change would wait in
 silence, while the other replicas go on. So they are sent away, and those that come later in the same interval.
+
+The interval keeps a client that comes back from spinning. The replica closes such connections, since an error reply
+would end the workers of some libraries, whereas all of them reconnect.
 """
 
 from ...spec.pushes import LOST_BEHIND

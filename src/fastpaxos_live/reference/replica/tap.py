@@ -1,6 +1,10 @@
 """The tap: it shows requests to the driver, and times some of them (`interfaces.ReplicaTools`).
 
 No clock is read for a timed request: it takes its times from the clocks that the driver feeds anyway.
+
+After executing a request, the core compares its work with a threshold for its command. That is 0 while somebody
+monitors, or the command has had no sample in this period; otherwise only heavy requests exceed it. Each tapped request
+counts as work of the turn, which bounds the buffer without dropping anything.
 """
 
 from dataclasses import dataclass

@@ -12,6 +12,10 @@ After the operation come the numbers of its commands, for the error counters.
 The master keeps the tests of watched keys. For the client of another replica it keeps them with the stream of its
 requests. Once that stream has ended, the next EXEC replies as if a key had changed, unless the tests came back before
 a hand-over (handover.py).
+
+A queue at the master would cost a round trip for each command, and be lost in a failover. WATCH does run at the master,
+since a follower may not have applied the client's own writes yet. A transaction that ends in another database holds up
+the next request, whose database depends on it; so does a request under CLIENT REPLY SKIP, for the next reply.
 """
 
 from ...codec.ops import (

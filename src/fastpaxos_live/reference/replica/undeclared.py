@@ -1,6 +1,11 @@
 """Client-side caching of the keys that scripts read without declaring them (docs/internals/pushes.md).
 
 Only the master sees these keys. It tells the connection's replica before the reply, in the stream of the replies.
+
+The keys come with the master's last applied instance, and count among the bytes of the replies, so no reply passes
+their loss. If the follower has applied no later instance, it notes them. Otherwise it invalidates them after the reply.
+It invalidates all keys if they are too many or have found the channel full, if a reply comes from the log (marks.py),
+and below level 8.
 """
 
 from collections.abc import Callable

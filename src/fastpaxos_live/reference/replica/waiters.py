@@ -1,6 +1,26 @@
 """Waiters: which clients wait for which keys, and whom a change wakes (docs/internals/blocking.md).
 
 `blocking.py` has the course of one request.
+
+The waiters that compete for the same elements form a *line*: those of a list, of a sorted set, or of one consumer
+group. Each XREAD has a line of its own. A try that finds nothing counts for its whole line. A look at a key wakes the
+oldest waiters of each line, at most as many as the local state has elements for. All waiters of a group that is gone
+are woken. No change tells that a pending entry has become idle, so for XREADGROUP with CLAIM the replica looks at its
+state from time to time, and wakes one waiter of the line if it finds such an entry.
+
+A line wakes nobody while tries from an earlier look are under way, unless they are in the open batch: if one of those
+found nothing, a younger waiter might overtake it. A new request runs after the woken waiters of its lines.
+
+A follower gets the reply to a pop before it applies that pop, and would wake the next waiter for the same element. So
+the reply names the master's last applied instance, and the follower wakes nobody until it has applied that, too. An
+idle master tells of a commit only with its next heartbeat. So a follower with waiters sends it a STREAM_WINDOW without
+a stream once a second, and the master then announces each commit at once.
+
+The master also looks at its open batch, and wakes as many waiters as the pushes in it add elements. Their pops join
+that batch, as do those of waiters for a BLMOVE's destination. This is a guess: if it is wrong, a try finds nothing.
+
+A change costs one look-up in a hash table. A look at a key counts as work of the turn, and visits at most one line for
+each connection. After FLUSHDB, FLUSHALL or SWAPDB, one step marks all awaited keys, at most a million.
 """
 
 from bisect import bisect_left, insort

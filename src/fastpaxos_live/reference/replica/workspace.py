@@ -1,6 +1,20 @@
 """The workspace of scripts: it runs their commands on scratch databases, and adds the writes to the open batch.
 
 `scripts/interface.py` documents the methods that the runner uses. The runner is imported with the first script.
+
+The *meter* counts what a request costs, with the constants of spec/operations.py. Before a command runs, it counts its
+bytes, its keys, and the strings that it reads, by their present lengths. Afterwards it counts the members that the
+command has visited or changed, and its reply. A command says how many members it needs before it begins (`afford`), so
+one that exceeds the rest of the budget does not begin.
+
+An ordinary step may count `step_cost_max`; in a cell without long steps, a request without a script gets at least
+200 ms. A real process looks at a clock after each millisecond that it has counted, and allows `step_cost_max` more by
+that. A long step has `busy_ms_max` by the clock. It may count 64 times as much, since a COPY within the processor's
+cache takes a tenth of its cost, and a fast machine needs a margin; in the simulator, which has no such clock, four
+times.
+
+The clock shows real time, for which the peers wait, so on a busy machine a request gets a long step sooner. In a cell
+without long steps it shows processor time, since a busy machine must not cause a refusal.
 """
 
 from collections.abc import Callable, Iterator

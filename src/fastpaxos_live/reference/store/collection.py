@@ -1,4 +1,26 @@
-"""A hash, set, list, sorted set or stream, packed or large. It knows no store (docs/internals/collections.md)."""
+"""A hash, set, list, sorted set or stream, packed or large. It knows no store (docs/internals/collections.md).
+
+In a packed collection, a string costs 2 bytes, and a score 8. The head of a large one has the counts, the bytes, the
+longest record and the sum of the records' digests. In the compiled core, its members are in a main tree and perhaps an
+extra tree:
+
+* A hash or set is ordered by a hash of 32 bits, and then by the member. The extra tree has the deadlines of fields.
+* A list is ordered by its ranks.
+* A sorted set is ordered by the score, and then by the member. The extra tree has the same records, ordered as in a
+  set.
+* A stream is ordered by its ids. The extra tree has groups, consumers and all else, by key.
+
+The hash is the cursor of HSCAN, SSCAN and ZSCAN, so a scan survives changes and another master. Its seed is fixed:
+members with the same hash cost a tree only comparisons, though a scan returns all of them in one reply.
+
+This core has lists, dictionaries and `sortedcontainers` instead of trees. So the memory that counts for the limit is a
+formula of records and bytes in both cores.
+
+This core verifies single records, and the compiled one whole leaves. So it may find a flipped bit later, and the traces
+of the two can differ from there on. In the compiled core a mismatch sets a flag, which the store turns into its fault;
+if the leaf's structure is broken, the process ends at once. A command verifies a long member only once, and at most
+256 MiB of them, all that it may return, so look-ups can't make it hash without bound.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,9 @@
-"""Entries with their checksums, and finding the flipped bit after memory corruption (PML 6.2)."""
+"""Entries with their checksums, and finding the flipped bit after memory corruption (PML 6.2).
+
+The state checksum is the sum of the entries' checksums, so a write updates it in one step. A value above 12 KiB has a
+checksum for each 4 KiB, and its own follows from their sum. So a small change, a heartbeat and a step of the scrub cost
+the same for any length. Stored data below level 6 has one hash over all of the value.
+"""
 
 from dataclasses import dataclass, field
 from struct import pack

@@ -2,6 +2,9 @@
 
 The store reports to it while `is_on`: while the cell keeps a history, or somebody listens or waits at this replica.
 For the first two the changes are kept in chunks, and the oldest chunks make room for new ones.
+
+The operation that is being applied only gives an event its name; one without a name of its own is a `set`. A chunk has
+64 KiB. While the feed is off, a write pays one assignment and one test of a flag.
 """
 
 from bisect import bisect_right

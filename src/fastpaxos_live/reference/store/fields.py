@@ -1,6 +1,14 @@
 """The deadlines of a hash's fields, in its extra tree (docs/internals/collections.md).
 
 A field whose deadline the log time has reached is hidden, like a key, until it is removed.
+
+The number of hidden fields is a rank in the extra tree. A write first removes those that it names, and a read of the
+whole hash takes a copy without them. Each log entry ends by removing 512, plus as many as it has given a deadline, in
+the order of databases, deadlines and keys. Until the removal, a test of the key's version finds one above all others.
+
+The store sees one deadline for the whole key: the earlier of the one that clients have set, and that of the last field
+if all have one. So EXISTS, DBSIZE, SCAN and WATCH need not know of fields. The key's own deadline is one more record of
+the extra tree. A hash without deadlines pays for one comparison.
 """
 
 from ...spec.collections import FIELD_BY_NAME, FIELD_DEADLINE_MAX, FIELD_OF_KEY, FIELD_TIME_BYTES, TREE_EXTRA, TYPE_HASH

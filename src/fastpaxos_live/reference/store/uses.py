@@ -1,6 +1,14 @@
 """When and how often keys were used, in a table by hash that is no part of the replicated state.
 
 It grows by linear hashing, one bucket at a time. A full bucket forgets the key that would be evicted first.
+
+A key's own block has no spare bit, and its checksum covers all of it. The table exists only under an `-lru` or `-lfu`
+policy. A record of 8 bytes has 24 bits of the hash, Redis's logarithmic counter, and a time in steps of 16 ms. A bucket
+is a cache line of eight. The table grows to two records for each key, and to at most an eighth of the limit. Records
+outlive their keys, so a key that comes back soon after its eviction counts as used twice. Each replica notes the
+operations that it runs, so a follower knows the writes when it becomes master.
+
+OBJECT IDLETIME is 0 without an `-lru` policy: the time since the last write would make a key in use look idle.
 """
 
 from typing import NamedTuple

@@ -1,4 +1,9 @@
-"""HELLO, AUTH, RESET and other commands about the connection itself."""
+"""HELLO, AUTH, RESET and other commands about the connection itself.
+
+`HELLO FPL`, which every user may send, gives the Python client a line of hints: `cluster` if the cell is one of
+several, and `-readwrite`, `-cluster|nodes`, `-fpl.session` or `-fpl.multiop` for each of these that would be refused.
+So the client never takes one cell for the whole cluster, and causes no entries in ACL LOG.
+"""
 
 from ...codec.users import command_of, demand_of
 from ...host.cluster.agent import Agent

@@ -1,4 +1,9 @@
-"""The users of one replica, for all that its core does not check: AUTH, the other commands, and the admin port."""
+"""The users of one replica, for all that its core does not check: AUTH, the other commands, and the admin port.
+
+The compiled edge answers a right password itself (server/edge/calls.pxi). It asks here once for the login of each
+password, and for the rights of each login to its calls. It keeps the answers, with passwords as hashes, and compares
+the table's revision before each use.
+"""
 
 from collections.abc import Callable, Iterable
 from hmac import compare_digest

@@ -2,6 +2,8 @@
 
 A watcher goes on from the cursor that it got, so this means no gap, no duplicate and the log's order. The events are
 derived from the states of the model before and after each write, as docs/develop/watch.md names them.
+
+Readers move between replicas, fall behind, and keep their cursors through `restore` and `recover`.
 """
 
 from bisect import bisect_right

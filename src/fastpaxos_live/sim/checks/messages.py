@@ -1,6 +1,9 @@
 """The promise of pub/sub: at most once, in order for one connection, and nothing of a request that was not done.
 
 A subscriber that stays connected gets each message that was asked for during its subscription, and confirmed.
+
+That message comes before any that was asked for later, and soon in a calm cell. An undisturbed hand-over must close no
+subscriber. The fault `crash_publishing` holds up only the channel of the messages, and then kills the master.
 """
 
 from collections.abc import Callable

@@ -4,6 +4,9 @@
 2. A job whose push was acknowledged is delivered or still there. Only a consumer that got -UNKNOWN or lost its
    connection may have taken one unseen.
 3. In a healthy cell no consumer stays blocked while its queue has a job for it, and none takes a job after it has gone.
+
+A consumer may be late by three leases. A null must come no earlier than its time-out, and no try of that request may
+have taken a job.
 """
 
 from collections import Counter

@@ -1,6 +1,8 @@
 """A clumsy operator of a cluster, who restores old backups, forgets cells, runs copies, and interrupts repairs.
 
-The repairs are those of production. The operator names few cells, and adds `--accept-loss` only when asked to.
+It also wipes cells, boots retired machines, and restores during a hand-over and on new machines. The repairs are those
+of production, on up to four cells of one replica. The operator names few cells, and adds `--accept-loss` only when
+asked to.
 
 * No slot is served twice, except for a moment by a cell that was down during a repair.
 * After each act, each slot has one owner, and all cells send clients to its address.

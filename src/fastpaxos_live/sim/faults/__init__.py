@@ -1,4 +1,24 @@
-"""The faults of a world, with one module for each part that fails. `KINDS` has all of them."""
+"""The faults of a world, with one module for each part that fails. `KINDS` has all of them.
+
+* Processes crash, also all at once, in mid-send and during a start. They pause, also within a turn, starve, or stop
+  cleanly.
+* The network loses, duplicates, reorders and corrupts frames. It has partitions of every shape, and slow, flapping and
+  one-way links.
+* Disks tear writes, lose power, fail an fsync, rot, lose files, are rolled back or zeroed at the end, and are slow,
+  hanging or full. Some runs end with syncs of up to 2 s at a majority, which must get a master that stays, and under
+  `never` keep the one that it has.
+* Clocks drift up to the bound, jump, are wrong by years, are all corrected at once, or freeze with their machines. No
+  change of master may end deadlines early, and a start of all with one slow clock may move none.
+* Bits flip in values, expiry times and checksums, and the memory fills up.
+* Operators use wrong names, cells and settings, clone replicas, change members and settings, upgrade and roll back, and
+  start with `--new` every time. Foreign peers lack the secret, replay handshakes, or send malformed frames.
+* Hand-overs are aborted, or meet a crash, pause or partition. In the plan `hand_over` nothing else fails, and no client
+  may notice. In the plan `long_steps`, scripts only exceed a shortened step, and the master must stay.
+* In a quarter of the runs, 2 KiB of an entry count as a MiB. Most of these end with an entry that takes five election
+  timeouts over each link, and seconds on each disk. Only a kill may then cause an election.
+* Connections end by CLIENT KILL, and in every other run replicas let their clients go as for Sentinel mode. Input at a
+  closed socket resets the connection, which loses its unread replies.
+"""
 
 from typing import NamedTuple
 

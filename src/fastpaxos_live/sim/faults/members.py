@@ -1,4 +1,16 @@
-"""An operator who changes the members with the production requests, and faults aimed at the moments of a change."""
+"""An operator who changes the members with the production requests, and faults aimed at the moments of a change.
+
+The plans `members` and `changes` aim at this, and the line `changes:` of the output counts the chosen changes by kind
+and size. The operator asks whichever replica claims to be master, and repeats requests as the command line does. Cells
+grow and shrink between one and six voters, and a name or an id is used again. Nobody updates a configuration file,
+except to move a replica to another host. A voter may sleep through six changes, a removed replica may return, and
+clients also use learners and removed replicas.
+
+No fault takes the data of a majority: of the voters in force, of a change that may still be chosen, or of the voters
+before the last change until one more instance is chosen. When the faults end, the last request must complete, every
+member must catch up, and a replica that knows of its removal must end. Only a removed replica may end for that reason,
+and a request that is reported as done must be chosen.
+"""
 
 from collections.abc import Callable
 from functools import partial

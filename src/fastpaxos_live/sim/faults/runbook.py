@@ -2,6 +2,16 @@
 
 `recover` and `restore` work on copies of the disks, so the run goes on undisturbed. When it has passed its checks, a
 second phase starts the cell on those copies (`runs.simulation.SecondPhase`).
+
+Some runs have this operator, and all of the plan `runbook`.
+
+* `recover` gets disks of which a majority is damaged or wiped. Each directory must yield at least its newest intact
+  snapshot and the intact log after it, as judged without the tool's code. The log with the highest rank must have every
+  write that any other has.
+* `backup` runs under load. Its file must equal the model's state at its instance, with every write that was
+  acknowledged before. The last backup is restored on each replica, which must refuse to discard newer writes unasked.
+* The second phase has new clients and crashes. The history check continues from the recovered state, the epoch must be
+  new, and stale replicas must rebuild.
 """
 
 import json

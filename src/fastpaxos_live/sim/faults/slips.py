@@ -9,6 +9,9 @@ Each act begins with a healthy cell under load. The operator then does nothing b
 
 Only `_recover_cell`, `_restore_cell`, `_restore_twice` and `_mix_backups` say that the cell is to go on from another
 log.
+
+Each machine has its own `cell.toml`, and several lineages may run at once. The machines have sound disks, links and
+clocks, and none of the other checks.
 """
 
 from collections.abc import Callable, Iterable, Sequence

@@ -2,6 +2,10 @@
 
 A consumer is patient: it keeps its connection through any fault, as long as its process lives. So a lost wake-up is not
 hidden by a new request. Only now and then it leaves in the middle of a wait, as a client that dies.
+
+Numbered jobs go to a list, a sorted set and a stream, some just when a consumer begins to wait. In 40 % of the runs of
+the plan `queues` all jobs are pushed at that moment, the master's replies are held up, and each queue has one consumer,
+so nothing makes up for a lost wake-up.
 """
 
 from typing import TYPE_CHECKING

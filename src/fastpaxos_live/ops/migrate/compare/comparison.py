@@ -3,6 +3,10 @@
 No source is sorted, and either may be larger than memory. So a summary of each key, with the digest of its value, goes
 to a partition by the hash of its name. Compiled code joins each partition, and returns the keys that may differ.
 A field that expires is compared like a key, since it may do so between the reads of the two sides.
+
+A summary is the key's name, and 32 bytes with its database, type, deadline and a 64-bit digest of its value. The digest
+of a hash, set or sorted set is a sum over its members, so their order does not count. A temporary file has 512
+partitions.
 """
 
 import marshal

@@ -1,4 +1,13 @@
-"""The cell's side of a copy: its position, which each write tests and moves."""
+"""The cell's side of a copy: its position, which each write tests and moves.
+
+The position has the id of the process that owns it, a counter, and for each master the id of its stream, an offset and
+the selected database. It also has the source's replicas, the stale keys, and a digest of `--match` and the like. A
+position without offsets is *void*: the cell has no state that the source has had, and the next process loads again.
+
+One step is in flight at a time; the load consists of steps, too. A failed one ends with `ERR nothing was done`, which
+undoes it. A step that is sent again finds another position; if that is its own new one, it has been applied. A full
+cell refuses a step, unless that flushes or swaps a database, or only moves the position.
+"""
 
 import json
 import re

@@ -2,6 +2,14 @@
 
 Each has a position of its own, which says what it has of its own slots. They get a step one after the other, so after a
 break some are ahead. The stream then goes on at the least position, and each cell skips the commands before its own.
+
+The resumed steps may end elsewhere than before, so each command carries its offset. Whether the source still has the
+writes is tested for each cell's position. If one is void, all cells are loaded again.
+
+A key that moved would come from a cell with another position, or pass through one whose time runs. So a position also
+has a digest of all cells' slots with their revisions, and one with another digest is not resumed. A cell refuses a step
+with a key that it has given away. The tool also looks at the slots every five seconds, and at the end of the cutover.
+The positions are removed one by one. Once one is gone, the source's fence stays, since that cell expires keys again.
 """
 
 from collections.abc import Iterable, Iterator

@@ -1,4 +1,19 @@
-"""Ends a copy: the source takes no more writes, the cell has all that it took, and the cell's time runs again."""
+"""Ends a copy: the source takes no more writes, the cell has all that it took, and the cell's time runs again.
+
+1. Compare the keys, 500 at a time (verify.py). Those that differ, those that only the cell has, and all above 256 KiB
+   are compared in pages, each at its own offset.
+2. Fence the replicas with `min-replicas-to-write`. Fail if a former replica or master is a master, too.
+3. Send CLIENT PAUSE WRITE to each master, and fence it. With Sentinels the pause lasts at most half a second: it holds
+   up their PUBLISH, and their PINGs behind that.
+4. Apply the rest, and fail if a replica has left its master. No key is compared here.
+5. Remove the position, and end the pause.
+
+A break of a link repeats step 1, and fails any later one. A failure before step 5 undoes the pause and the fences, as
+do SIGINT, SIGTERM and SIGHUP, unless another process has the position: its cutover may rely on them.
+
+A cutover marks itself in the owner of the position, so that the process from which it takes over waits. If it fails, it
+*releases* the position, and that process takes it back, unless another cutover was faster.
+"""
 
 import sqlite3
 import time

@@ -1,4 +1,8 @@
-"""Function libraries and users, which are read from the source's masters and not from their streams."""
+"""Function libraries and users, which are read from the source's masters and not from their streams.
+
+FUNCTION can't run in a script, and each master of a cluster sends it. So the tool takes it as a signal to read the
+libraries, as it does at each start and at the cutover. No stream has the users.
+"""
 
 
 from ... import feedback

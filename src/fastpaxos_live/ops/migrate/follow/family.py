@@ -1,6 +1,15 @@
 """The master and the replicas of a source that is no cluster. After a failover, one of them has its data.
 
 An address only says where to ask. What counts is the id of the replication stream that a server shows there.
+
+The tool notes the master's replicas, and the masters that Sentinels announce in the stream. After a break it asks all
+these, and follows the master whose stream descends from the cell's. A server that has been away from a running master
+for two minutes is forgotten.
+
+A cutover fails if one of those servers is a master beside the source, and was promoted or has Sentinels. It need not
+descend from the source's present stream, because a master that restarts begins another one. To hear of such a server, a
+cutover listens to the stream for at least 4 s, unless the source is a cluster. It can't ask the source whether there
+are Sentinels, since those connect anew after a failover or a restart.
 """
 
 import time

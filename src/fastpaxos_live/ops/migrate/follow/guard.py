@@ -1,4 +1,9 @@
-"""A second process, which reopens the source if the cutover is killed. Redis has no setting that ends by itself."""
+"""A second process, which reopens the source if the cutover is killed. Redis has no setting that ends by itself.
+
+The cutover tells the guard of each setting before it changes one. If the pipe between them ends without a last word,
+the guard releases the position, after which no request under way can end the copy. Only if the position was still the
+cutover's, or the cell does not answer, does it then reopen the source.
+"""
 
 import os
 import pickle

@@ -1,6 +1,9 @@
 """The connection on which a master treats the tool as its replica.
 
 A master closes a replica that takes its bytes too slowly. So a thread takes them at once, and they wait in files.
+
+FAILOVER picks a replica that has acknowledged the last byte, so the tool acknowledges one byte less than the cell has.
+WAIT is content with that, since it adds bytes to the stream. Only a master that shuts down gets the exact offset.
 """
 
 import os

@@ -1,4 +1,9 @@
-"""Divides a step among the cells of a cluster."""
+"""Divides a step among the cells of a cluster.
+
+Each cell gets each step: the commands of its slots, which may be none, with every SELECT and flush. MSET, DEL and
+UNLINK become one command for each slot. Any other command without exactly one slot stops the copy before a cell has got
+its step.
+"""
 
 from bisect import bisect_right
 from collections.abc import Iterator, Sequence

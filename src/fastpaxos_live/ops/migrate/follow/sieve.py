@@ -2,6 +2,9 @@
 
 A key is *stale* if the cell has missed a write to it. It gets no further ones until it has been copied again. A command
 that needs a stale key, or one that is left out, makes the keys that it writes stale, too.
+
+The result of STOREDIST is stale, too, since its last digits depend on the source's mathematical library. A stale key
+that the cell can't take is deleted there. A position without room for all stale keys is not resumed.
 """
 
 from collections.abc import Iterator

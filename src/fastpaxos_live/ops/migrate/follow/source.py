@@ -1,4 +1,9 @@
-"""The masters of the source: one server, or those of a cluster."""
+"""The masters of the source: one server, or those of a cluster.
+
+The streams of different masters have no common order, which is harmless while each key stays with one master. So a slot
+that is being moved stops the copy. Another division of the slots makes it begin anew, and so does the FLUSHALL of one
+master.
+"""
 
 from collections.abc import Sequence
 from typing import Any, NamedTuple

@@ -1,6 +1,15 @@
 """Cuts a replication stream into steps, each of which the cell applies atomically.
 
 This is all the work that Python does for each write. Compiled code finds the commands, and their bytes are passed on.
+
+There is no list of commands that may pass: the cell refuses those that it lacks. This file names the few that are
+dropped, or lose options that only a replica of Redis takes. A step ends between two transactions of the source, with
+these exceptions:
+
+* A transaction of more than 32,000 commands or `value_bytes_max` bytes is divided, as is a step that exceeds the time
+  of a script. A position within a transaction is as good as any other.
+* A command of more than 7,900 words is too wide for Lua. It runs alone, in a MULTI with a script that makes the
+  position void. The tool restores the position when it has seen that the command has worked.
 """
 
 from collections.abc import Callable, Iterator

@@ -6,6 +6,10 @@ must count from the value in the file.
 The compiled core executes them (core/api/executor.pyx), and leaves to this file each request that needs more. A key
 that a command of a later Redis has changed becomes an Other: its value is unknown from then on, and so is that of each
 key that it feeds. In the core a list stands in for such a value, so that RENAME and EXPIRE carry it along.
+
+The core has a store for each database of the file, and its time stays 0, so that no key expires by itself. It stops
+before a request that fails, names a second database, or has a command that a cell lacks. Its snapshot gives the
+batches.
 """
 
 import secrets

@@ -1,4 +1,9 @@
-"""Finds out what an import would meet at its cells, and changes nothing there."""
+"""Finds out what an import would meet at its cells, and changes nothing there.
+
+To see whether the keys fit, it estimates each as the store counts it, and subtracts the MEMORY USAGE of a key of the
+same name. To see whether the user may write them, it sends a SET or RESTORE with a syntax error, since a cell checks
+the rights first. For libraries and users, it runs the cell's interpreter and parser of rules in its own process.
+"""
 
 from collections import Counter
 from collections.abc import Iterator, Mapping
