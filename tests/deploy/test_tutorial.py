@@ -124,12 +124,11 @@ def test_the_public_names_exist() -> None:
 
 
 @pytest.mark.long
-def test_the_programs_of_the_client(tmp_path: Path) -> None:
+def test_the_program_of_the_client(tmp_path: Path) -> None:
     with Cell(tmp_path, lease=LONG_LEASE) as cell:
         numbers = {f"700{i}": port for i, port in cell.ports.items()}
-        plain, with_asyncio = blocks("develop/client.md", "Using the client", "python")
-        for program in (plain, with_asyncio):
-            exec(replaced(program, numbers), {})
+        (program,) = blocks("develop/client.md", "Using the client", "python")
+        exec(replaced(program, numbers), {})
 
 
 @pytest.mark.long

@@ -47,7 +47,7 @@ def environment(language: str) -> dict[str, str]:
 def test_a_recipe_survives_the_master(language: str, fault: str, with_password: bool, tmp_path: Path) -> None:
     (program,) = blocks(PAGE, HEADINGS[language], "js" if language == "node" else language)
     (commands,) = blocks(PAGE, HEADINGS[language], "sh")
-    shown = blocks(PAGE, "A first program in each language", "text")[0].splitlines()
+    shown = blocks(PAGE, "First programs, and settings for libraries", "text")[0].splitlines()
     assignment, tool, *words, file = shlex.split(commands.splitlines()[-1])
     variable, password = assignment.split("=")
     env = environment(language) | {variable: password if with_password else ""}

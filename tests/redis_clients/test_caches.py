@@ -1,4 +1,4 @@
-"""Caches of web frameworks, at any replica, and while the master is killed; caches.md has their settings."""
+"""Caches of web frameworks, at any replica, and while the master is killed; recipes.md has their settings."""
 
 import asyncio
 import re
@@ -20,9 +20,9 @@ from tests.kit import ROOT
 from fastpaxos_live.testing import HOST, Cell
 
 NAME = "cell.example"  # in all these settings
-PAGE = (ROOT / "docs/develop/caches.md").read_text()
+PAGE = (ROOT / "docs/develop/recipes.md").read_text()
 SECTION = PAGE.partition("\n## Web frameworks\n")[2].partition("\n## ")[0]
-(RETRYING,) = re.findall(r"```python\n([^`]*RETRYING =[^`]*)```", (ROOT / "docs/develop/connect.md").read_text())
+(RETRYING,) = re.findall(r"```python\n([^`]*RETRYING =[^`]*)```", PAGE)
 REPEATING, DJANGO, FLASK, AIOCACHE = re.findall(r"```python\n(.*?)```", SECTION, re.S)
 
 

@@ -4,7 +4,7 @@ import common
 from celery import Celery, chord
 
 app = Celery("celery_app")
-app.conf.update(common.documented("broker_url"))
+app.conf.update(common.documented("task_acks_late"))
 job = app.task(name="job")(common.do)
 
 

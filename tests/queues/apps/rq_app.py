@@ -4,7 +4,7 @@ from datetime import timedelta
 import common
 from rq import Worker
 
-queue = common.documented("from rq")["queue"]
+queue = common.documented("Redis.from_url")["queue"]
 
 if __name__ == "__main__":
     if sys.argv[1] == "features":

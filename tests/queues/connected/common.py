@@ -11,13 +11,13 @@ from pathlib import Path
 
 from redis import Redis
 
-PAGE = (Path(__file__).parents[3] / "docs/develop/connect.md").read_text()
+PAGES = "".join((Path(__file__).parents[3] / f"docs/develop/{name}.md").read_text() for name in ("recipes", "queues"))
 URL = f"redis://127.0.0.1:{os.environ['PROXY']}/0" if "PROXY" in os.environ else ""
 
 
 def documented(word, **names):
     """Return the names that the settings in the docs define; `word` is in their text."""
-    [text] = [text for text in re.findall(r"```python\n(.*?)```", PAGE, re.S) if word in text]
+    [text] = [text for text in re.findall(r"```python\n(.*?)```", PAGES, re.S) if word in text]
     for number, port in enumerate(os.environ.get("REPLICAS", "").split(), 1):
         text = re.sub(rf'r{number}\.example(:|", )7001', rf"127.0.0.1\g<1>{port}", text)
     exec(text, names)
@@ -26,7 +26,7 @@ def documented(word, **names):
 
 def connection():
     options = documented("RETRYING =")["RETRYING"]
-    return Redis.from_url(URL, **options) if URL else documented("import Sentinel", RETRYING=options)["cell"]
+    return Redis.from_url(URL, **options) if URL else documented("class Asking", RETRYING=options)["cell"]
 
 
 def do(number):

@@ -4,9 +4,10 @@ const readline = require("readline");
 
 const [library, role] = process.argv.slice(2);
 const ports = (process.env.REPLICAS ?? "").split(" ");
-const settings = [...fs.readFileSync(`${__dirname}/../../../docs/develop/connect.md`, "utf8").matchAll(/```js\n(.*?)```/gs)]
-  .map((match) => match[1].replace(/r(\d)\.example:7001/g, (_, number) => `127.0.0.1:${ports[number - 1]}`));
-const documented = new Function(`${settings.join("")}; return { options, rootOptions };`)();
+const settings = fs.readFileSync(`${__dirname}/../../../docs/develop/recipes.md`, "utf8")
+  .match(/```js\n(const sentinels.*?)```/s)[1]
+  .replace(/r(\d)\.example:7001/g, (_, number) => `127.0.0.1:${ports[number - 1]}`);
+const documented = new Function(`${settings}; return { options, rootOptions };`)();
 const proxy = process.env.PROXY && { host: "127.0.0.1", port: Number(process.env.PROXY) };
 const connection = proxy ? { ...proxy, maxRetriesPerRequest: null } : documented.options;
 const done = (number) => fs.appendFileSync(process.env.DONE, `${number}\n`);

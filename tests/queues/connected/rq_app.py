@@ -3,7 +3,7 @@ import sys
 import common
 
 if sys.argv[1:] == ["work"]:
-    common.documented("from rq", cell=common.connection())["worker"].work()
+    common.documented("worker_ttl", cell=common.connection())["worker"].work()
 else:
-    queue = common.documented("from rq", cell=common.connection())["queue"]
+    queue = common.documented("worker_ttl", cell=common.connection())["queue"]
     common.produce(lambda number: queue.enqueue(common.do, number))

@@ -3,7 +3,7 @@ require "sidekiq"
 
 Redis.silence_deprecations = true if Redis.respond_to?(:silence_deprecations=)
 ports = ENV.fetch("REPLICAS", "").split
-settings = File.read("#{__dir__}/../../../docs/develop/connect.md")[/```ruby\n(.*?)```/m, 1]
+settings = File.read("#{__dir__}/../../../docs/develop/queues.md")[/```ruby\n(.*?)```/m, 1]
 settings = settings.gsub(/r(\d)\.example:7001/) { "127.0.0.1:#{ports[$1.to_i - 1]}" }
 redis = ENV["PROXY"] ? { url: "redis://127.0.0.1:#{ENV["PROXY"]}/0" } : eval(settings)
 Sidekiq.configure_server { |config| config.redis = redis }
