@@ -34,12 +34,21 @@ SPEC = ROOT / "src/fastpaxos_live/spec"
 GENERATED = re.compile(r"^(<!-- generated: (.+) -->\n)(?:.*\n)*?(?=<!-- end -->$)", re.M)
 WIDTH = 120
 CHOICES_MAX = 4  # an option with more shows its name instead
-MAIN_BENCHMARKS = ("sweep", "profile", "table1", "workloads", "report")
-DURATION_HELP = " Seconds, or as in 500ms or 2m."  # the page says this once, under "Input formats"
+MAIN_BENCHMARKS = ("sweep", "profile")
+OTHER_BENCHMARKS = ("table1", "capture", "workloads", "load", "report", "beside", "peers", "outage")
+FOR_DEVELOPERS = ("sim", "check")  # the page leaves their options to `help`
+SAID_ONCE = {  # phrases of --help that the page explains under "Reaching a cell" and "Input formats"
+    r" Seconds, or as in 500ms or 2m\.": "",
+    r" Default: FASTPAXOS_CELL, or the local cell at port 7001\.": "",
+    r"A replica's client address, (or )?(a comma-separated list|several with commas)"
+    r"(; the first that answers is used)?": "[The cell](#reaching-a-cell)",
+    r": an entry's number, a time such as 14:05 or '2026-03-01 14:05', or an age such as 90s, 5m, 2h": "",
+}
+KINDS = {"write": "Writes", "read": "Reads", "message": "Messages", "local": "Local"}
 GROUPS = {
     "generic": "Keys", "string": "Strings", "bitmap": "Bitmaps", "hash": "Hashes", "list": "Lists", "set": "Sets",
     "sorted-set": "Sorted sets", "stream": "Streams", "geo": "Geo", "hyperloglog": "HyperLogLog",
-    "transactions": "Transactions, sessions and watches", "scripting": "Scripts", "pubsub": "Pub/sub",
+    "transactions": "Transactions", "scripting": "Scripts", "pubsub": "Pub/sub",
     "connection": "Connections", "server": "Server", "cluster": "Cluster", "sentinel": "Sentinel",
 }
 
@@ -59,26 +68,72 @@ def paragraph(text: str, bullet: str = "") -> str:
 
 
 WRITES_WITHOUT_FLAG = {"exec", "eval", "evalsha", "fcall", "script|load", "script|flush", "fpl.stopchanges"}
+UNLIKE_REDIS = (  # their summaries say what differences.md does not
+    "asking", "bgrewriteaof", "bgsave", "client|pause", "config|rewrite", "memory|malloc-stats", "memory|purge",
+    "module|load", "monitor", "replconf", "save", "shutdown", "sync")
+
+
+def requests() -> dict[str, tuple[Command, Command]]:
+    """Return each command or subcommand by its name, with the command that it belongs to."""
+    return {
+        one.name: (one, command)
+        for command in COMMANDS.values()
+        for one in command.subcommands or (command,)
+        if not one.name.endswith("|help")
+    }
+
+
+def kind_and_cost(one: Command, parent: Command) -> tuple[str, str]:
+    """Return whether a command is a write, a read, a message or local, and the complexity of one on data."""
+    flags, cost = one.flags.split(), one.complexity or parent.complexity
+    is_on_data = one.core and {"readonly", "write"} & {*flags}
+    assert cost or not is_on_data, f"the row of {parent.name} in spec/commands.py has no complexity"
+    is_write = "write" in flags or one.name in WRITES_WITHOUT_FLAG
+    return "local" if not cost else "write" if is_write else "message" if "publish" in one.name else "read", cost
+
+
+def spoken(names: Iterable[str]) -> str:
+    """Return a list of commands, in which the subcommands of each stand together."""
+    containers: dict[str, list[str]] = {}
+    for name in names:
+        container, _, subcommand = name.upper().partition("|")
+        containers.setdefault(container, []).append(subcommand)
+    return ", ".join(f"{name} ({', '.join(subs)})" if subs[1:] else f"{name} {subs[0]}".strip()
+                     for name, subs in containers.items())
 
 
 def commands() -> str:
-    """Return a table for each group of Redis commands."""
-    def row(command: Command) -> tuple[str, ...]:
-        name, flags = command.name.partition("|")[0], command.flags.split()
-        complexity = command.complexity or COMMANDS[name].complexity
-        is_on_data = command.core and {"readonly", "write"} & {*flags}
-        assert complexity or not is_on_data, f"the row of {name} in spec/commands.py has no complexity"
-        is_write = "write" in flags or command.name in WRITES_WITHOUT_FLAG
-        kind = "local" if not complexity else "write" if is_write else "message" if "publish" in name else "read"
-        syntax = re.sub(r"([\[<])[a-z_-]+=|:[a-z]+(?![a-z:])", r"\1", command.syntax)
-        usage = f"{command.name.upper().replace('|', ' ')} {syntax}".strip()
-        return f"`{usage}`", kind, complexity, command.summary
+    """Return the names of Redis's commands, by group, kind and complexity."""
+    groups: dict[str, dict[str, dict[str, list[str]]]] = {group: {kind: {} for kind in KINDS} for group in GROUPS}
+    for name, (one, parent) in requests().items():
+        if not name.startswith("fpl."):
+            kind, cost = kind_and_cost(one, parent)
+            groups[parent.group][kind].setdefault(cost if cost.startswith("O(") else "", []).append(name)
 
-    rows: dict[str, list[tuple[str, ...]]] = {group: [] for group in GROUPS}
-    for command in COMMANDS.values():
-        rows[command.group] += [row(one) for one in command.subcommands or (command,) if not one.name.endswith("|help")]
-    head = ("command", "kind", "complexity", "summary")
-    return "\n".join(f"### {title}\n\n{table(head, rows[group])}" for group, title in GROUPS.items())
+    def item(kind: str, costs: dict[str, list[str]]) -> str:
+        runs = [(cost and f"`{cost}` for ") + spoken(names) for cost, names in sorted(costs.items())]
+        return paragraph(f"**{KINDS[kind]}:** {'; '.join(runs)}.", "* ")
+
+    return "\n".join(
+        f"### {GROUPS[group]}\n\n" + "".join(item(kind, costs) for kind, costs in kinds.items() if costs)
+        for group, kinds in groups.items())
+
+
+def own_commands() -> str:
+    """Return a table of the commands that Redis lacks."""
+    def row(one: Command, parent: Command) -> tuple[str, str, str]:
+        syntax = re.sub(r"([\[<])[a-z_-]+=|:[a-z]+(?![a-z:])", r"\1", one.syntax)
+        usage = f"{one.name.upper().replace('|', ' ')} {syntax}".strip()
+        kind, cost = kind_and_cost(one, parent)
+        return f"`{usage}`", f"{kind}, {cost}" if cost.startswith("O(") else kind, one.summary
+
+    rows = [row(*pair) for name, pair in requests().items() if name.startswith("fpl.")]
+    return table(("command", "kind", "summary"), rows)
+
+
+def unlike_redis() -> str:
+    """Return the summaries of Redis's commands that do something else in a cell."""
+    return "".join(paragraph(f"{spoken([name])}: {requests()[name][0].summary}", "* ") for name in UNLIKE_REDIS)
 
 
 def command_line() -> dict[str, Any]:
@@ -101,7 +156,10 @@ def parameter_row(parameter: Any) -> tuple[str, str, str]:
     if is_option and parameter.secondary_opts:  # a flag and its opposite
         chosen = parameter.opts if parameter.default else parameter.secondary_opts
         return f"`{usage}`, `{', '.join(parameter.secondary_opts)}`", f"`{chosen[0]}`", parameter.help
-    return f"`{usage}`", shown_default(parameter.default), parameter.help.removesuffix(DURATION_HELP)
+    text = parameter.help
+    for phrase, short in SAID_ONCE.items():
+        text = re.sub(phrase, short, text)
+    return f"`{usage}`", shown_default(parameter.default), text
 
 
 def parameters(rows: Iterable[tuple[str, str, str]]) -> str:
@@ -119,6 +177,7 @@ def short_name(row: tuple[str, str, str]) -> str:
 def described(commands: dict[str, Any], prefix: str, common_title: str, common_min: int) -> str:
     """Return a section for the options that `common_min` of these commands share, and one for each command."""
     rows = {name: [parameter_row(one) for one in each.params if not one.hidden] for name, each in commands.items()}
+    rows |= {name: [] for name in FOR_DEVELOPERS if name in rows}
     uses = Counter(row for own in rows.values() for row in own)
     most_used: dict[str, tuple[str, str, str]] = {}  # one meaning for each name, since commands refer to it by name
     for row, count in uses.most_common():
@@ -129,10 +188,11 @@ def described(commands: dict[str, Any], prefix: str, common_title: str, common_m
     sections = [f"## {common_title}\n\n{parameters(common)}"]
     for name, command in commands.items():
         summary, *details = map(paragraph, command.help.split("\n\n"))
-        examples = "".join(f"fastpaxos-live {prefix}{line}\n" for line in (command.epilog or "").splitlines())
+        example = next((line for line in (command.epilog or "").splitlines() if " " in line), "")
         shared = ", ".join(f"`{common[row]}`" for row in rows[name] if row in common)
         sections += [
-            f"## {prefix}{name}\n", summary, examples and f"```sh\n{examples}```\n", *details,
+            f"## {prefix}{name}\n", summary, example and f"    fastpaxos-live {prefix}{example}\n", *details,
+            name in FOR_DEVELOPERS and f"`fastpaxos-live help {name}` shows the options.\n",
             parameters(row for row in rows[name] if row not in common),
             shared and paragraph(f"[Common](#{anchor}): {shared}."),
         ]
@@ -145,18 +205,13 @@ def cli() -> str:
 
 
 def benchmarks() -> str:
-    """Return the reference of `fastpaxos-live bench`: its main commands in full, and the others with their options."""
+    """Return the reference of `fastpaxos-live bench`: the options for tuning, and a line for users' other commands."""
     commands = typer.main.get_command(bench).commands
     full = described({name: commands[name] for name in MAIN_BENCHMARKS}, "bench ", "Options of bench", 2)
-    others = []
-    for name, command in commands.items():
-        if name not in MAIN_BENCHMARKS:
-            names = [short_name(parameter_row(one)) for one in command.params if not one.hidden]
-            own = " ".join(f"`{each}`" for each in names if each not in ("--json", "--out"))
-            others.append((f"`{name}`", "", f"{command.help.splitlines()[0]} {own}"))
+    others = [(f"`{name}`", "", commands[name].help.splitlines()[0]) for name in OTHER_BENCHMARKS]
     introduction = paragraph(
-        "`fastpaxos-live help bench NAME` explains the options that follow each of these. All also take `--out`, "
-        "and all but `tables` and `docs` take `--json`.")
+        "`fastpaxos-live help bench NAME` shows their options, and `fastpaxos-live bench --all` lists those for "
+        "developers, too.")
     return f"{full}\n## Other benchmarks\n\n{introduction}\n{parameters(others)}"
 
 
@@ -213,8 +268,8 @@ def info() -> str:
             metrics += [f"`{name}`" for name in exported if name]
         items = ""
         for text, (names, metrics) in found.items():
-            also = f"{'Metrics' if metrics[1:] else 'Metric'}: {', '.join(metrics)}." if metrics else ""
-            items += paragraph(f"{', '.join(names)}: {text} {also}", "* ")
+            also = f" ({', '.join(metrics)})" if metrics else ""
+            items += paragraph(f"{', '.join(names)}{also}: {text}", "* ")
         if items:
             parts.append(f"## {section.title}\n\n{items}")
     return "\n".join(parts)
@@ -258,7 +313,8 @@ def move() -> str:
 MAKERS: dict[str, Callable[..., str]] = {
     make.__name__: make
     for make in (
-        commands, cli, benchmarks, settings, changeable, info, metrics, drops, layouts, connection, move)
+        commands, own_commands, unlike_redis, cli, benchmarks, settings, changeable, info, metrics, drops, layouts,
+        connection, move)
 }
 
 

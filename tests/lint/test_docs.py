@@ -12,6 +12,7 @@ from bench.__main__ import app as bench
 from tests.kit import ROOT
 from tests.kit.scenario import scenarios
 from tests.lint.tables import PAGES, command_line, regenerated
+from typer.testing import CliRunner
 
 from fastpaxos_live import __version__
 from fastpaxos_live.config import cell as config
@@ -88,9 +89,9 @@ def test_named_commands_and_options_exist(program: str) -> None:
         assert set(re.findall(r"--[\w-]+", rest)) <= options | {"--help"}, name
 
 
-def test_the_reference_has_each_benchmark_and_no_python_object() -> None:
+def test_the_reference_has_each_benchmark_of_the_short_help_and_no_python_object() -> None:
     text = page("docs/reference/cli.md")
-    names = typer.main.get_command(bench).commands
+    names = found(r"^  ([a-z]\w+)  ", CliRunner().invoke(bench, ["--help"]).output)
     assert [name for name in names if f"## bench {name}\n" not in text and f"`{name}`" not in text] == []
     assert re.findall(rf"<(?:class|function) |{re.escape(str(ROOT))}/", text) == []
 

@@ -72,13 +72,12 @@ class Limits(Struct, frozen=True):
 
     value_bytes_max: Annotated[int, _within(
         1024, LARGE_VALUE_BYTES_MAX, "The largest argument of a request, and the longest value that APPEND, SETRANGE, "
-        "SETBIT and BITFIELD may produce. Only [strings and the values of hashes](limits.md#large-values) may exceed "
-        "32 MiB. With less than 512 MiB of memory, the default is 8 MiB."),
+        "SETBIT and BITFIELD may produce. [Limits](limits.md#sizes) has the rules for large values and small "
+        "machines."),
         Use("proto-max-bulk-len", is_fixed=True)] = VALUE_BYTES_DEFAULT
     request_bytes_max: Annotated[int, _within(
-        1 << 20, LARGE_VALUE_BYTES_MAX + REQUEST_SLACK, "The size of the largest request that a replica accepts. A "
-        "request may always be 1 MiB larger than `value_bytes_max`, and may have at most 524,288 keys. A larger one "
-        "gets an error, and the connection stays open.")] = 16 << 20
+        1 << 20, LARGE_VALUE_BYTES_MAX + REQUEST_SLACK, "The size of the largest request. A request may always be "
+        "1 MiB larger than `value_bytes_max`. A larger one gets an error, and the connection stays open.")] = 16 << 20
     clients_max: Annotated[int, _within(
         1, 1_000_000, "How many clients may be connected to one replica. The process raises its limit of open files to "
         "match."),
@@ -99,26 +98,23 @@ class Limits(Struct, frozen=True):
         "whole cell."),
         _of_cell("maxmemory", parse=values.size(0, INSTANCE_MAX), computed=_data_bytes)] = 0
     window: Annotated[int, _within(
-        0, WINDOW_MAX, "How many batches of writes the master may send before the first is acknowledged. Leave it at 0 "
-        "(automatic): the master then sends them at even intervals, which follow from the times of a sync and a "
-        "round trip, and a full one at once."),
+        0, WINDOW_MAX, "How many batches of writes the master may send before the first is acknowledged. Leave it at "
+        "0: the master then paces them by the times of a sync and a round trip, and sends a full one at once."),
         _tuning("window")] = 0
     batch_bytes: Annotated[int, _within(
-        4096, 16 << 20, "The master collects concurrent writes in a batch, which becomes one entry of the log. A batch "
-        "takes no more writes once it has this size."),
+        4096, 16 << 20, "A batch of writes, which becomes one entry of the log, takes no more at this size."),
         _tuning("batch_bytes")] = BATCH_BYTES
     wait_master_ms: Annotated[int, _within(
         1, 3_600_000, "How long a request waits for a master that this replica can reach directly, before it gets "
-        "`-CLUSTERDOWN`. With the defaults, a request gets it "
-        "[within 4 s](../start/guarantees.md#without-a-majority). A replica that has lagged or had no master for this "
-        "long also disconnects its blocked clients and subscribers.")] = 5_000
+        "`-CLUSTERDOWN`. With the defaults, a request gets it [within 4 s](../start/guarantees.md#without-a-majority). "
+        "After lagging or having no master for this long, a replica also closes blocked clients and "
+        "subscribers.")] = 5_000
     write_timeout_ms: Annotated[int, _within(
-        1, 3_600_000, "How long a write waits for a majority. After that it gets `-UNKNOWN`, which means that it may "
-        "or may not take effect. With the defaults, a replica that hears no majority answers "
-        "[within 4 s](../start/guarantees.md#without-a-majority).")] = 10_000
+        1, 3_600_000, "How long a write waits for a majority. Then it gets `-UNKNOWN`, or "
+        "[sooner](../start/guarantees.md#without-a-majority) if no majority is heard.")] = 10_000
     segment_bytes: Annotated[int, Meta(multiple_of=4096), _within(
-        1 << 16, 1 << 30, "The size of each log file, which must be a multiple of 4096. A replica keeps the size that "
-        "it had at its first start.")] = 64 << 20
+        1 << 16, 1 << 30, "The size of each log file, which must be a multiple of 4096. A replica keeps that of its "
+        "first start.")] = 64 << 20
     snapshot_log_bytes: Annotated[int, _within(
         0, 1 << 50, "A replica takes a snapshot when its log has grown by this much, and by twice the size of the last "
         "snapshot. With 0, the log may grow until the disk is half full.")] = 32 << 20
@@ -154,9 +150,9 @@ class Limits(Struct, frozen=True):
         "no probes."),
         _of_cell("tcp-keepalive", parse=values.integer(0, 32_767))] = 300
     io_threads: Annotated[int, _within(
-        1, 128, "How many threads read from and send to clients, counting the one that executes the requests. Raise it "
-        "if that one is saturated while [cores are idle](../measure/tune.md#io-threads). A replica uses no more "
-        "threads than it has processors."),
+        1, 128, "How many threads serve clients' sockets, counting the one that executes requests. Raise it if that "
+        "one is saturated while [cores are idle](../measure/tune.md#io-threads). A replica uses no more threads than "
+        "it has processors."),
         Use("io-threads", parse=values.integer(1, 128), may_be_tried=True)] = 1
     batch_requests: Annotated[int, _within(
         0, 1 << 24, "A batch also takes no more writes once it has this many. A transaction, a script and a request of "
@@ -169,8 +165,8 @@ class Limits(Struct, frozen=True):
         "A replica that can't write the mark exits."),
         Use("sync-mark", parse=values.flag, may_be_tried=True)] = False
     io_uring: Annotated[bool, Meta(
-        description="If true, a replica's loop reads from many clients in one system call, and sends to them in one, "
-        "if [the kernel allows that](../measure/tune.md#the-kernel)."),
+        description="If true, a replica serves many clients in one system call, if [the kernel allows "
+        "that](../measure/tune.md#the-kernel)."),
         Use("io-uring", parse=values.flag, may_be_tried=True)] = True
     huge_pages: Annotated[bool, Meta(
         description="If true, a replica with at least 1 GiB of memory asks for "
@@ -223,9 +219,9 @@ class Lease(Struct, frozen=True):
         1, 600_000, "The longest random delay before a replica asks for votes after a start, or asks again.",
     )] = 200
     boost_ms: Annotated[int, _within(
-        1_000, 86_400_000, "How often the master takes a higher Paxos sequence number, so that a replica which has "
-        "promised a higher number while it was cut off does not depose it (Paxos Made Live, section 5.2). "
-        'It does so only under `fsync = "always"`; otherwise it waits until such a replica returns.')] = 300_000
+        1_000, 86_400_000, "How often the master [raises its sequence number](../internals/protocol.md#boosting), so "
+        'that a replica that was cut off can\'t depose it. It does so only under `fsync = "always"`; otherwise it '
+        "waits until such a replica returns.")] = 300_000
     probe: Annotated[bool, Meta(
         description="If true, the replicas replace a master after only `replica_ms` when its machine acknowledges no "
         "packet, as after a power loss. The price is that a network or a virtual machine that stalls for that long "
@@ -240,9 +236,9 @@ class RedisTable(Struct, frozen=True, rename="kebab"):
     """The table `[redis]`: the settings that have their name from Redis, or that say how to resemble it."""
 
     version: Annotated[str, Meta(
-        description="The version of Redis that INFO and HELLO report. Some client libraries send a newer command, such "
-        "as HSETEX or SET IFEQ, only to a version that has it: `\"8.4.0\"` admits those. A higher version adds no "
-        "command, and a library may then try [one that a cell lacks](differences.md). Scripts always see 7.4.0."),
+        description="The version of Redis that INFO and HELLO report. Some libraries send HSETEX or SET IFEQ only to "
+        '`"8.4.0"` or higher. A higher version adds no command, and a library may then try [one that a cell '
+        "lacks](commands.md#missing-commands). Scripts always see 7.4.0."),
         Use("redis-version", Scope.CELL, parse=values.version)] = "7.4.0"
     obey_appendfsync: Annotated[bool, Meta(
         description="If true, `CONFIG SET appendfsync` changes the fsync policy of the cell. Otherwise it is ignored, "
@@ -326,9 +322,8 @@ class CellTable(Struct, frozen=True):
         "[can lose writes](../start/guarantees.md#fsync-policies)."),
         _tuning("fsync", is_for_operators=True, is_set_by_up=True, parse=policy_text)] = "always"
     core: Annotated[Literal["cython", "python"] | None, Meta(
-        description='Which implementation a replica runs: the compiled one, `"cython"`, or the slow reference, '
-        '`"python"`. Without this setting, the variable FASTPAXOS_CORE decides, and without that it is '
-        '`"cython"`.'),
+        description='The compiled implementation, `"cython"`, or the slow reference, `"python"`. The default is '
+        'FASTPAXOS_CORE, or `"cython"`.'),
         _OF_MACHINE] = None
     redirect: Annotated[Literal["auto", "moved", "forward", "standalone"], Meta(
         description='What a follower does with a request that needs the master. With `"forward"` it forwards the '
@@ -337,11 +332,9 @@ class CellTable(Struct, frozen=True):
         '`"standalone"` each replica forwards, and '
         "[looks like a single server](../develop/connect.md#looking-like-one-server).")] = "auto"
     reads: Annotated[Literal["quorum", "lease", "everywhere"], Meta(
-        description='How the cell makes sure that [a read is current](../develop/reads.md). With `"quorum"`, a '
-        'majority confirms it. With `"lease"`, the master answers alone while its lease lasts. That saves a round '
-        "trip, but relies on the clocks: a virtual machine that was paused can answer with old data. With "
-        '`"everywhere"`, followers get leases and answer reads, too, but writes wait for all of them. You can change '
-        "it one replica at a time.")] = "quorum"
+        description="How the cell makes sure that [a read is current](../develop/connect.md#faster-reads). The values "
+        'are `"quorum"`, `"lease"` and `"everywhere"`; the last two rely on the clocks. You can change it one replica '
+        "at a time.")] = "quorum"
     keyspace_events: Annotated[str, Meta(
         pattern=r"^[Ag$lshzxeKEtmdn]*$", extra={"expected": 'letters of `Ag$lshzxeKEtmdn` in quotes, such as "Ex"'},
         description="Which [keyspace events](../develop/pubsub.md#keyspace-events) a replica sends from its start. The "
@@ -422,8 +415,7 @@ class CellTable(Struct, frozen=True):
 class ReplicaTable(Struct, frozen=True):
     """One `[[replica]]` table as written in the file."""
 
-    name: Annotated[Name, Meta(description="The name of the replica, which must be unique in the cell. It may have "
-        "letters, digits, `.`, `_` and `-`.")]
+    name: Annotated[Name, Meta(description="The replica's unique name, with the same characters as a cell's.")]
     client: Annotated[str, Meta(description="The `host:port` to which clients connect, and which replies such as MOVED "
         "name. Write an IPv6 address as `[::1]:7001`.")]
     peer: Annotated[str, Meta(description="The `host:port` to which the other replicas connect.")]
@@ -434,9 +426,9 @@ class ReplicaTable(Struct, frozen=True):
         description="The `host[:port]` on which the replica listens for clients, in place of `[cell] listen`. The host "
         "`*` means all interfaces.")] = None
     listen_peer: Annotated[str | None, Meta(
-        description="The `host[:port]` on which the replica listens for the other replicas.")] = None
+        description="The same for the other replicas.")] = None
     listen_admin: Annotated[str | None, Meta(
-        description="The `host[:port]` on which the replica listens for HTTP requests.")] = None
+        description="The same for HTTP requests.")] = None
     witness: Annotated[bool, Meta(
         description="The replica votes and keeps the usual files, but loads no keys, and never leads. "
         "[Witnesses](../operate/members.md#witnesses) must be fewer than a majority."),

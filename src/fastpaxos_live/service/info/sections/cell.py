@@ -121,7 +121,7 @@ cell_section = Section(
         metric="fastpaxos_witness",
     ),
     Field("quorum", lambda v: v.status["quorum"], "The number of replicas in a majority.", metric="fastpaxos_quorum"),
-    Field("reads", lambda v: v.cell.reads, "How this replica [keeps reads current](../develop/reads.md)."),
+    Field("reads", lambda v: v.cell.reads, "How [reads stay current](../develop/connect.md#faster-reads)."),
     Field(
         "fsync",
         lambda v: v.fsync,

@@ -7,7 +7,7 @@ from ..view import View
 
 UNKNOWN = "unknown"  # the value of a field that this replica can't know
 AS_IN_REDIS = "As in Redis."
-CONSTANT = "Constant, for monitors that expect Redis's fields."
+CONSTANT = "Constants, for Redis's monitors."
 
 
 def constants(**values: object) -> list[Field]:

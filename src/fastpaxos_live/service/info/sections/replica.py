@@ -66,7 +66,7 @@ replica_section = Section(
     Field(
         "instance_committed",
         lambda v: v.status["instance_committed"],
-        "The commit index: all entries up to this one are known to be chosen.",
+        "The last entry that is known to be committed.",
         metric="fastpaxos_instance_committed",
     ),
     Field(
@@ -120,14 +120,13 @@ replica_section = Section(
     Field(
         "long_steps",
         lambda v: v.status["long_steps"],
-        "How many large scripts and transactions this process has run as master while the cell stood still.",
+        "How many [long steps](limits.md#long-steps) this process has run as master.",
         metric="fastpaxos_long_steps_total",
     ),
     Field(
         "clock_skew_ms",
         lambda v: v.status["clock_refused_ms"],
-        "Normally 0. Otherwise one replica's clock is wrong: when this process last became master, a voter's clock "
-        "was ahead by this much, which is too far to be trusted.",
+        "How far a voter's clock was ahead when this process last became master, if too far to be trusted; else 0.",
         "clock_refused_ms",
         metric="fastpaxos_clock_skew_seconds",
     ),
@@ -210,6 +209,6 @@ replica_section = Section(
     Field(
         "long_step",
         lambda v: int(v.status.get("long_step", False)),
-        "1 while the master runs a large script or transaction, and answers nothing else.",
+        "1 while the master runs a long step.",
     ),
 )

@@ -121,7 +121,7 @@ replication_section = Section(
     Field(
         "frames_dropped",
         lambda v: ",".join(f"{reason}={count}" for reason, count in v.drops.items()),
-        "Frames from or to peers that this replica has dropped since the start, by reason.",
+        "[Dropped frames](#dropped-frames) since the start, by reason.",
         series=(by("reason", "fastpaxos_frames_dropped_total", lambda v: v.drops),),
     ),
 )

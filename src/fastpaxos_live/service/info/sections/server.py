@@ -110,7 +110,7 @@ cpu_section = Section(
     Field(
         "io_threads",
         lambda v: v.io_threads.count_in_use,
-        "How many [threads](../measure/tune.md#io-threads) read from and send to clients, counting the loop's.",
+        "How many [threads](../measure/tune.md#io-threads) serve clients' sockets, counting the loop's.",
         metric="fastpaxos_io_threads",
     ),
     Field(
@@ -122,13 +122,13 @@ cpu_section = Section(
     Field(
         "io_threaded_reads_processed",
         lambda v: v.io_threads.reads,
-        "Reads from clients that the I/O threads have made.",
+        "The I/O threads' reads from clients.",
         metric="redis_io_threaded_reads_processed_total",
     ),
     Field(
         "io_threaded_writes_processed",
         lambda v: v.io_threads.sends,
-        "Sends to clients that the I/O threads have made.",
+        "The I/O threads' sends to clients.",
         metric="redis_io_threaded_writes_processed_total",
     ),
     Field(

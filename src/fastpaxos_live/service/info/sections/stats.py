@@ -97,7 +97,7 @@ stats_section = Section(
     Field(
         "tls_clients_dropped",
         lambda v: v.counters.dropped_handshakes,
-        "Connections to the client port that were closed because their TLS handshake failed or did not come in time.",
+        "Clients whose TLS handshake failed or timed out.",
         metric="fastpaxos_tls_clients_dropped_total",
     ),
     *constants(sync_full=0, sync_partial_ok=0, sync_partial_err=0),
