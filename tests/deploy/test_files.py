@@ -78,7 +78,7 @@ def test_each_cell_of_a_cluster_is_the_single_one_with_a_number() -> None:
 
 
 def test_images_and_directories_have_this_version() -> None:
-    pages = ("start/install.md", "operate/deploy.md", "operate/containers.md", "operate/backup.md")
+    pages = ("start/install.md", *(f"operate/{name}.md" for name in ("deploy", "containers", "backup", "restore")))
     for path in [*filter(Path.is_file, DEPLOY.rglob("*")), *(ROOT / "docs" / page for page in pages)]:
         named = re.findall(r"fastpaxos(?:.live)?[:-](\d+\.\d+\.\d+)", path.read_text())
         assert set(named) <= {__version__}, path

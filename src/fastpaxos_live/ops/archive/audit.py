@@ -1,4 +1,8 @@
-"""Checks that a store still has the newest base and its log. It reads only headers; `verify` reads everything."""
+"""Checks that a store still has the newest base and its log. It reads only headers; `verify` reads everything.
+
+The archiver looks for the newest base every 30 s, and for each object of its log every 10 minutes. It counts a loss as
+a gap, and stores the object again or adds a base.
+"""
 
 from bisect import bisect_right
 from collections.abc import Callable

@@ -1,4 +1,11 @@
-"""Copies a replica's snapshot to an archive as a base, and removes the bases and the log that are too old."""
+"""Copies a replica's snapshot to an archive as a base, and removes the bases and the log that are too old.
+
+The replica is the one whose log the archiver reads, usually a follower. If it has no newer snapshot, the archiver asks
+for one, and warns if its user lacks that right.
+
+Nothing is removed before the newest base that is older than `--keep` has been verified. An age counts only if both the
+archiver's clock and the master's show it. Other histories and foundings stay, and so does all that can't be identified.
+"""
 
 from collections.abc import Callable, Iterator
 from contextlib import closing, suppress

@@ -2,6 +2,9 @@
 
 S3's manual calls 503 and slow requests normal, and advises a new attempt after a few seconds. The attempts are made
 here: obstore's would be silent, would not wait longer each time, and would not repeat a conditional write.
+
+A small request without an answer is repeated after 4 s, and a large upload after four times what it should take. Each
+time-out doubles the wait, and the next request of that kind gets twice what a slow one has needed.
 """
 
 import concurrent.futures.thread  # noqa: F401 (its hook at exit must run after the one below)

@@ -1,4 +1,16 @@
-"""Finds the histories in an archive, and chooses one (docs/operate/archive.md, "Which history")."""
+"""Finds the histories in an archive, and chooses one (docs/operate/restore.md, "Which history").
+
+Without a time, a restore takes the history that began last, and says so. It warns if another one may still have been
+running then, as beside a drill, or when a lost site returns. With a time, it takes the history that ran then. It does
+not guess, but lists the histories and fails, in these cases:
+
+* Without a time: clients wrote to another history after this one began, and after its last write. Elections, expiry and
+  an archiver that merely runs don't count.
+* Without a time: this history has another founding than the one before it, since `--new` has begun an empty cell with
+  the same id. The archiver refuses such a cell, also after a gap.
+* With a time: two histories ran then, or a later restore has given up the writes of that time, or a history lacks that
+  time but was begun or written to last before it.
+"""
 
 import os
 import re

@@ -1,4 +1,7 @@
-"""Makes a backup of a moment in an archive, from which `restore` and the other readers of backups go on."""
+"""Makes a backup of a moment in an archive, from which `restore` and the other readers of backups go on.
+
+It fetches the newest base before that moment, and then the log, 64 small objects at a time.
+"""
 
 import shutil
 import tempfile

@@ -1,6 +1,10 @@
 """Whether the archive of a cluster is whole at a moment: it has each slot, in the history that the cells' maps name.
 
 Each cell's archive may be sound, and still be that of a site which the cluster has left. Only the maps show that.
+
+`restore` warns of an archive that is not whole. `export`, `import`, `compare` and `deletions` fail, unless they get the
+URL of one cell, or the option that accepts a part. All warn if one cell ends early. For that check they may replay
+another cell, such as one that was silent, or was repaired after its last base. An instance as `--until` avoids that.
 """
 
 from collections.abc import Callable, Iterator, Mapping, Sequence
