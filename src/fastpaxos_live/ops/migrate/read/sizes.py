@@ -1,4 +1,7 @@
-"""Finds the keys of a server that are too long for a cell, without reading the others."""
+"""Finds the keys of a server that are too long for a cell, without reading the others.
+
+This first pass is needed only if the server uses more memory than `value_bytes_max`.
+"""
 
 from collections.abc import Iterator
 from contextlib import suppress
