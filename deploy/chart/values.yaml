@@ -18,6 +18,7 @@ replicas: 3
 tls: false
 
 # Further members of each cell, which vote but load no keys. `init --witness witness-0` sets their number.
+# They stay out of the Service for clients. A restore skips them, and they copy its result.
 witness:
   replicas: 0
   resources:

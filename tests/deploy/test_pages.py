@@ -153,7 +153,7 @@ def test_a_backup_by_cron_and_its_restore_on_all_three(site: Site) -> None:
     lose_disk(site, "db3")
     site.services["db3"].start()
     db1.run(f"install -m 600 -o {USER} {BACKUPS}/{new} {HOME}/backup.fpl")
-    generations = re.findall(r"is generation (\d+)", follow(site, "operate/backup.md", "Restore"))
+    generations = re.findall(r"is generation (\d+)", follow(site, "operate/restore.md", "On several machines"))
     assert len(generations) == 3 and len(set(generations)) == 1
     site.check_written()
     assert site.ask("db3", "DBSIZE") == 1
@@ -169,13 +169,13 @@ def test_a_restore_on_new_machines(site: Site) -> None:
         service.start()
     type_line(db1, "fastpaxos-live status --wait 60 db1:7001")
     assert site.ask("db1", "DBSIZE") == 0
-    follow(site, "operate/backup.md", "Restore")
+    follow(site, "operate/restore.md", "On several machines")
     site.check_written()
 
 
 def test_a_rolling_restart(site: Site) -> None:
     with site.load():
-        follow(site, "operate/restart.md", "Rolling restart")
+        follow(site, "operate/deploy.md", "Rolling restart")
     check_no_exits(site)
 
 
@@ -286,7 +286,7 @@ def test_an_upgrade_a_rollback_and_an_upgrade_to_its_end(old_site: Site) -> None
         assert machine.run(checksums) == before
         machine.run(f"mv {DATA}/{name} {DATA}/away")
     type_line(db1, "mv before-upgrade.fpl backup.fpl")
-    *restore, start, _ = steps("operate/backup.md", "Restore")[0]
+    *restore, start, _ = steps("operate/restore.md", "On several machines")[0]
     site.follow([*restore, link, start, wait])
     assert versions(site) == (LEVEL_MIN, [OLD] * 3)
     site.written = saved
