@@ -5,8 +5,8 @@ rules of any other user begin with its name, so that errors can show it; a table
 names.
 
 A category grants one of this project's own commands only together with the Redis commands that do the same
-(docs/reference/rights.md). The check looks these up, and the table has nothing about them, so the rule also holds for
-users that earlier releases have stored. Matching keys has a budget for each request, as KEYS has.
+(docs/operate/security.md#rights-for-each-task). The check looks these up, and the table has nothing about them, so the
+rule also holds for users that earlier releases have stored. Matching keys has a budget for each request, as KEYS has.
 """
 
 from collections.abc import Callable, Iterator, Sequence
