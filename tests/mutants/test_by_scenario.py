@@ -226,13 +226,13 @@ MISTAKES = {
         RESUMING, "(settings.seed + self.clock.now) << 8 | settings.replica", "settings.replica",
         resuming.test_marks_of_an_earlier_process_are_not_taken_for_own_ones),
     "the number of a token comes from a PREVOTE": (
-        "reference/log/arrival", "frame.type in (F.ACCEPT, F.HEARTBEAT):  # now", "frame.number:  # now",
+        "reference/log/arrival", "channel and frame.type in (F.ACCEPT, F.HEARTBEAT):", "channel and frame.number:",
         tokens.test_a_prevote_gives_a_token_no_number),
     "a token ends the grants of earlier masters": (
         "spec/acceptor", "max(a.bound, m.now + m.lease))", "m.now + m.lease)",
         tokens.test_the_token_of_one_master_leaves_the_grant_of_the_one_before),
     "a later HELLO proves a death": (
-        "reference/log/paxos", "            self.peers[peer].reign = 0  # it may be another process\n",
+        "reference/log/paxos", "            self.peers[peer].reign = 0  # the peer may have restarted\n",
         "            self.note_death(peer, 0)\n", tokens.test_the_token_of_a_process_says_nothing_of_the_one_before),
     "a change during a fruitless try wakes nobody": (
         "reference/replica/waiters", "line.empty_at = max(line.empty_at, waiter.tried_at)", "line.empty_at = self.tick",

@@ -68,35 +68,35 @@ class Value(NamedTuple):
     checksum: int
     time_ms: int
     epoch: int
-    operations: int  # their number
+    operations: int  # how many operations the entry has
     kind: int
 
 
 class Member(NamedTuple):
     """What a members entry says of one replica."""
 
-    replica: int  # id
-    out: int  # its standing: VOTER, which is 0, RETURNING, LEARNER or REMOVED
-    incarnation: int  # from 1; it rises whenever the replica begins to vote anew
-    disk_id: int  # of the data directory with which it votes; 0: any
-    text: bytes  # its name and addresses, with spaces between them; empty: unknown
+    replica: int  # the replica's id
+    out: int  # the replica's standing: VOTER, which is 0, RETURNING, LEARNER or REMOVED
+    incarnation: int  # starts at 1, and rises whenever the replica begins to vote anew
+    disk_id: int  # identifies the data directory with which the replica votes; 0: any
+    text: bytes  # the replica's name and addresses, separated by spaces; empty: unknown
 
     @property
     def standing(self) -> int:
-        """Another name of `out`."""
+        """The replica's standing; an alias of `out`."""
         return self.out
 
     @property
     def is_voter(self) -> bool:
-        """Whether it votes, or will again once it has caught up."""
+        """Whether the replica votes, or will again once it has caught up."""
         return self.out in (VOTER, RETURNING)
 
 
 class WriteGroup(NamedTuple):
     """The frames that one write added to a log, and the fields of their header."""
 
-    length: int  # with header and padding
-    incarnation: int  # of the replica that wrote it; 0: it was non-voting
+    length: int  # bytes, including header and padding
+    incarnation: int  # the writing replica's incarnation; 0: it was non-voting
     promised: int  # the highest sequence number promised
     chosen: int  # the commit index
     frames: list[Frame]
@@ -123,12 +123,14 @@ def frame_encode(
 
 
 def _may_chain(type: int, payload: bytes) -> bool:
-    # The value decides, so a frame needs no higher level than its value does.
+    # Whether the frame's checksum may stop at the value's header, whose own checksum covers the rest. Only values with
+    # XXH3 are chained like this, so a frame never needs a higher level than its value.
     return type in WITH_VALUE and len(payload) >= VALUE_BYTES and value_hash(payload) == HASH_XXH3
 
 
 def _header_check(seed: int, header: bytes) -> int:
-    # Detects a damaged length before the reader waits for that many bytes. `header` is bytes 8..64, with check 0.
+    # This check finds a damaged length before the reader waits for that many bytes. `header` is bytes 8..64 of the
+    # frame, with the field `check` set to 0.
     return xxh64_intdigest(header, seed) & 0xFFFF
 
 
@@ -170,14 +172,14 @@ def frame_decode(seed: int, data: bytes | bytearray | memoryview, at: int, lengt
 
 
 def value_encode(seed: int, time_ms: int, epoch: int, count: int, kind: int, body: bytes, level: int = 1) -> bytes:
-    """Return a whole value, with the checksum for a log in which that level is in force."""
+    """Return a whole value, with the kind of checksum that a log at `level` uses."""
     hash = HASH_XXH3 if kind == OPERATIONS and level >= LEVEL_XXH3 else HASH_XXH64
     rest = _VALUE.pack(0, time_ms, epoch, count, kind, hash)[8:] + body
     return _HASHES[hash](rest, seed).to_bytes(8, "little") + rest
 
 
 def value_is_intact(seed: int, value: bytes) -> bool:
-    """Return whether a value has a header, and a right checksum of a kind that it may have."""
+    """Return whether a value has a header, a kind of checksum that its kind of entry allows, and the right checksum."""
     if len(value) < VALUE_BYTES:
         return False
     checksum, _, _, _, kind, hash = _VALUE.unpack_from(value)
@@ -200,13 +202,14 @@ def value_header(value: bytes) -> Value:
 
 def extend_log_hash(log_hash: int, checksum: int) -> int:
     """Return the log hash after one more entry with this checksum."""
-    # The factor is odd, so equal entries never make two different hashes equal again.
+    # The factor is odd, so the step is a bijection: two logs that have diverged keep different hashes while they append
+    # equal entries.
     log_hash = (log_hash ^ checksum) * 0x9E3779B185EBCA87 & 0xFFFFFFFFFFFFFFFF
     return log_hash ^ log_hash >> 32
 
 
 def value_level(value: bytes) -> int:
-    """Return the level that a value needs: the one that a members entry states, or else that of its checksum."""
+    """Return the level that a value needs: the one that a members entry states, or else the one its checksum needs."""
     header = value_header(value)
     if header.kind == MEMBERS:
         return max(1, header.operations & ~MEMBERS_MANAGED)
@@ -216,7 +219,7 @@ def value_level(value: bytes) -> int:
 def members_encode(
     seed: int, epoch: int, members: Iterable[Member], level: int = 1, managed: bool = False, founding: int = 0
 ) -> bytes:
-    """Return a members entry; from then on the epoch and the level are at least these."""
+    """Return a members entry. Applying it raises the cell's epoch and level to at least `epoch` and `level`."""
     body = b"".join(
         _MEMBER.pack(member.replica, member.out, member.incarnation, len(member.text), member.disk_id) + member.text
         for member in members)
@@ -236,7 +239,7 @@ def _records_end(value: bytes) -> int:
 
 
 def members_founding(value: bytes) -> int:
-    """Return the founding that a members entry states, or 0."""
+    """Return the founding (the log's id) that a members entry states, or 0."""
     return int.from_bytes(value[_records_end(value) :], "little")
 
 
@@ -272,19 +275,19 @@ def members_are_sound(value: bytes) -> bool:
 
 
 def zero_sectors(position: int, body: bytes) -> tuple[int, bool]:
-    """Return in how many sectors the bytes of the group at `position` are all zero.
+    """Return how many sectors of the group at `position` are all zero, and whether any has just one bit set.
 
-    After a crash, any other zero sector was never written. Also return whether a sector has a single bit set:
-    corruption can make that one zero as well.
+    After a crash, a zero sector beyond that count shows a torn write. But corruption could turn a sector with one bit
+    to zero as well.
     """
-    first = SECTOR_BYTES - position % SECTOR_BYTES - HEADER_BYTES  # the header's sector has many bits
+    first = SECTOR_BYTES - position % SECTOR_BYTES - HEADER_BYTES  # skip the header's sector: it has many bits
     parts = (body[at : at + SECTOR_BYTES] for at in range(first, len(body), SECTOR_BYTES))
     bits = [int.from_bytes(part, "little").bit_count() for part in parts]
     return bits.count(0), 1 in bits
 
 
 def is_padding(data: bytes | memoryview) -> bool:
-    """Return whether a group may end with these bytes; those of older logs are zero."""
+    """Return whether these bytes are a group's padding: all 0xFF, or all zero as in older logs."""
     return set(data) <= {0xFF} or not any(data)
 
 

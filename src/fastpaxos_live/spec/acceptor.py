@@ -4,15 +4,15 @@ from .words import *
 @machine("silent", "voting", "nonvoting")  # silent: after a start, no promises until earlier grants have expired
 class Acceptor:
     promised: durable[Number]              # the highest number promised
-    reign: durable[Number]                 # the number of the master whose entries it accepts
-    last: durable[Instance]                # it has all of that master's entries up to here
+    reign: durable[Number]                 # the sequence number of the master whose entries this acceptor takes
+    last: durable[Instance]                # this acceptor has all entries of `reign` up to here
     chosen: lazy[Instance]                 # the commit index; safe to lose
     silent_until: Time                     # when the leases granted before this start have expired
-    master: Replica                        # holder of the lease
-    until: Time                            # end of the lease
+    master: Replica                        # the replica to which the lease is granted
+    until: Time                            # when the grant to `master` ends
     bound: Time                            # end of the last grant to another replica, which may still be master
-    ended: Number                          # the last reign whose process is known to have died
-    lease_stored: Time                     # lease duration on disk: no grant is longer, and a restart waits as long
+    ended: Number                          # the number of the last master whose process is known to have died
+    lease_stored: Time                     # the lease duration on disk: no grant is longer, and a restart waits as long
     longest: Time                          # longest grant since this process started
 
     def free(a, m): return m.now >= a.grant(m)
@@ -29,15 +29,17 @@ class Acceptor:
     def bars(a, m): return max(a.grant(m), a.silent_until, a.excused(), a.receiving())
     def busy(a, m): return max(a.bars(m), a.rival(m), own.coordinator.receiving_until, a.other(m))
     def willing(a, m): return a.yields(m) and m.now >= a.busy(m)
-    def kept(a, n: Number): return a.reign == n and a.master == owner(n)  # it may have promised that master's boost
-    def backs(a, n: Number): return a.state != "nonvoting" and (a.promised <= n or a.kept(n))  # accepted nothing above
+    # The acceptor still follows reign `n`, even if it has promised that master a higher number for a boost.
+    def kept(a, n: Number): return a.reign == n and a.master == owner(n)
+    # The acceptor votes, and has accepted nothing at a number above `n`.
+    def backs(a, n: Number): return a.state != "nonvoting" and (a.promised <= n or a.kept(n))
     def partners(a, m): return own.crash.partners if m.now < own.crash.until else NOBODY
 
     def note_commit(a, m):
         a.chosen = max(a.chosen, min(m.commit, a.last) if m.number == a.reign else 0)
 
-    def follow(a, m):  # a grant lasts at least as long as the sender's own grants
-        if a.grants(m) and m.number != a.ended:  # a late frame of a dead master needs none
+    def follow(a, m):  # a grant lasts at least the lease duration that the master has sent
+        if a.grants(m) and m.number != a.ended:  # a late frame of a dead master earns no grant
             a.longest = max(a.longest, m.lease)
             a.bound = a.grant(m)
             a.master, a.until = m.sender, max(a.until, m.now + max(LEASE_GRANT, m.lease))
@@ -45,10 +47,10 @@ class Acceptor:
             store_lease(m.lease)
         a.note_commit(m)
 
-    def prevote(a: "silent | voting", m: Prevote):  # no, if another candidate is closer to being elected
+    def prevote(a: "silent | voting", m: Prevote):  # refuses if another candidate is closer to being elected
         reply(PrevoteReply(m.number, a.willing(m), a.partners(m), a.chosen, a.promised, left(a.busy(m))))
 
-    def promise(a, m: Propose):  # `answer` reports it when it is durable
+    def promise(a, m: Propose):  # `answer` sends the PROMISE once this record is durable
         when(a.yields(m))
         a.promised = m.number
         persist(Logged(m.number, m.sender))
@@ -57,10 +59,10 @@ class Acceptor:
         when(m.number == a.promised, m.number != a.reign, owner(m.number) == m.sender)
         persist(Logged(m.number, m.sender))
 
-    def wait(a: "silent | voting", m: Propose):  # the disk is stalled: the candidate asks again, or wins without it
+    def wait(a: "silent | voting", m: Propose):  # own disk stalled: the candidate asks again, or wins anyway
         when(stalled(), m.number > a.promised)
 
-    def answer(a: "silent | voting", m: Logged):  # after an ENTRY for each instance above the commit index
+    def answer(a: "silent | voting", m: Logged):  # the PROMISE follows an ENTRY for each uncommitted instance
         when(m.number == a.promised)
         send(m.to, Promise(m.number, a.chosen, max(high(), a.chosen), a.partners(m)))
 
@@ -75,11 +77,11 @@ class Acceptor:
         a.follow(m)
         reply(Ack(m.number, a.last, a.granted(m)), after=persist())
 
-    def receive(a: "silent | voting", m: Arriving):  # this answer promises, accepts and grants nothing
+    def receive(a: "silent | voting", m: Arriving):  # a long frame is under way; this ACK is only a sign of life
         when(m.number >= a.promised)
         send(owner(m.number), Ack(m.number, 0, 0))
 
-    def enter(a, m: Heartbeat):  # this replica missed the election: catch up on the promise
+    def enter(a, m: Heartbeat):  # this replica missed the election, so it promises now
         when(a.yields(m))
         a.promised = m.number
         persist(Logged(m.number, me))
@@ -94,18 +96,20 @@ class Acceptor:
         if m.instance >= a.next(m.number):
             reply(Nack(m.number, a.next(m.number)))
 
-    def release(a: "silent | voting", m: Release):  # no grant is for a higher number than the promised one
+    # No grant is for a number above `promised`, so a RELEASE at that number or a higher one covers them all.
+    def release(a: "silent | voting", m: Release):  # the master gives its lease back
         when(m.number >= a.promised, owner(m.number) == a.master)
-        a.until, a.bound = min(a.until, m.now), 0  # it has served, so the leases of earlier masters are over, too
+        a.until, a.bound = min(a.until, m.now), 0  # the sender has served, so earlier masters' leases are over, too
         a.note_commit(m)
 
-    def gone(a: "silent | voting", m: Gone):  # it may never have served, so an earlier master may still have its lease
+    # The dead master may never have served, so an earlier master may still have its lease, until `bound`.
+    def gone(a: "silent | voting", m: Gone):  # the master's process has died, so its grant can end early
         when(m.number >= a.promised, m.number > a.ended, owner(m.number) == a.master)
         a.ended, a.until = m.number, min(a.until, max(a.bound, m.now + m.lease))
-        send(OTHERS, Gone(m.number, m.lease))  # or the PREVOTE could overtake the token
+        send(OTHERS, Gone(m.number, m.lease))  # or this replica's PREVOTE could overtake the news of the death
         send(me, Freed())
 
-    def nack(a: "silent | voting", m: Accept | Heartbeat):  # a gap, or no entry of this master yet
+    def nack(a: "silent | voting", m: Accept | Heartbeat):  # a gap, or no entry of this master was accepted yet
         when(otherwise, m.number >= a.promised)
         reply(Nack(m.number, a.next(m.number)))
 
@@ -123,7 +127,7 @@ class Acceptor:
         when(m.number <= a.promised)
         reply(Enlisted(m.number), after=persist())
 
-    def listen(a: "nonvoting", m: Heartbeat):  # a learner, or it has lost data: it grants nothing, and only learns
+    def listen(a: "nonvoting", m: Heartbeat):  # a learner or rebuilding replica notes the master, but grants nothing
         a.master, a.until = m.sender, m.now + LEASE_GRANT
 
     def learn(a, m: Learn):  # a chosen value needs no vote; a master has its values already
@@ -155,9 +159,10 @@ class Acceptor:
     def exclude(a: "silent | voting", m: Excluded):
         become("nonvoting")
 
-    def include(a: "nonvoting", m: Included):  # the others chose this without it, and it has all earlier entries
+    # The others chose the members entry without this replica, which has all earlier entries.
+    def include(a: "nonvoting", m: Included):  # a members entry has made this replica a voter
         become("silent")
-        if m.now < a.until and owner(a.promised) == a.master:  # writes may be waiting for its vote
+        if m.now < a.until and owner(a.promised) == a.master:  # the master's writes may be waiting for this vote
             send(a.master, Nack(a.promised, a.next(a.promised)))
 
     ignore(Logged, Learn, Release, Gone, Tick, Included, Excluded, Arriving)

@@ -11,7 +11,7 @@ cdef extern from *:
 
     #define XX3_SECRET_WORDS 24
     #define XX3_STRIPE 64         /* bytes: a word for each accumulator */
-    #define XX3_BLOCK_STRIPES 16  /* after these the accumulators are scrambled */
+    #define XX3_BLOCK_STRIPES 16  /* stripes between two scrambles of the accumulators */
     #define XX3_P1 0x9E3779B1ULL
     #define XX3_P2 0x85EBCA77ULL
     #define XX3_P3 0xC2B2AE3DULL
@@ -38,11 +38,11 @@ cdef extern from *:
     #define XX3_SWAP4(v) ((Words4){v[1], v[0], v[3], v[2]})
     #define XX3_EACH(Vector) _Pragma("GCC unroll 4") for (size_t i = 0; i < XX3_STRIPE / sizeof(Vector); i++)
 
-    /* Unrolls a part of a loop. GCC 12 ignores its pragma for that when it optimises at link time. */
+    /* Unrolls a loop by hand, since GCC 12 ignores its unroll pragma when it optimises at link time. */
     #define TWICE(...) __VA_ARGS__ __VA_ARGS__
 
-    /* Each accumulator gets a product, and its neighbour gets the word itself. These words are summed apart, and
-       change places once for a block. `multiply` takes the low halves of its words. */
+    /* Each accumulator gets a product, and its neighbour gets the input word itself. The input words are summed
+       separately, so that neighbours are swapped only once per block. `multiply` uses the low 32 bits of each word. */
     #define XX3_ADD(Vector, multiply, stripe, key) XX3_EACH(Vector) { \
         Vector words, mixed; \
         memcpy(&words, (stripe) + i * sizeof(Vector), sizeof(Vector)); \
@@ -99,7 +99,7 @@ cdef extern from *:
         void (*loop)(uint64_t *accumulators, const uint8_t *p, size_t size, const uint8_t *secret);
     } Xx3Variant;
 
-    /* Each needs all that those before it need. */
+    /* Slowest first. A processor that runs one variant also runs all earlier ones. */
     static const Xx3Variant XX3_VARIANTS[] = {
         {"portable", xx3_portable},
     #if defined(__x86_64__)
@@ -122,17 +122,17 @@ cdef extern from *:
     uint64_t XX3_P1, XX3_P2, XX3_P3, XX3_M1, XX3_M2
     const uint8_t *XX3_SECRET "((const uint8_t *)XX3_WORDS)"
     ctypedef struct Xx3Variant:
-        const char *name  # of the instructions
+        const char *name  # the instruction set, such as "avx2"
         # Add the stripes of the data to the accumulators.
         void (*loop)(uint64_t *accumulators, const uint8_t *p, size_t size, const uint8_t *secret) noexcept nogil
     const Xx3Variant *XX3_VARIANTS
-    size_t xx3_best() noexcept nogil  # the last variant that this processor can run
-    uint64_t xx3_fold(uint64_t a, uint64_t b) noexcept nogil  # both halves of the product, one over the other
+    size_t xx3_best() noexcept nogil  # the index of the fastest variant that this processor can run
+    uint64_t xx3_fold(uint64_t a, uint64_t b) noexcept nogil  # XOR of the 128-bit product's two halves
     uint64_t xx3_reversed "__builtin_bswap64"(uint64_t word) noexcept nogil
 
 cdef enum:
-    XX3_SHORT = 16    # bytes
-    XX3_MEDIUM = 240  # bytes
+    XX3_SHORT = 16    # the most bytes that xx3_short hashes
+    XX3_MEDIUM = 240  # the most bytes that xx3_medium hashes
 
 cdef size_t xx3_variant = xx3_best()
 
@@ -143,7 +143,7 @@ cdef inline uint64_t xx3_avalanche(uint64_t h) noexcept nogil:
 
 
 cdef inline uint64_t xx3_pair(size_t at) noexcept nogil:
-    # Return two neighbouring words of the secret as one.
+    # Return the XOR of two neighbouring words of the secret.
     return xx_u64(XX3_SECRET + at) ^ xx_u64(XX3_SECRET + at + 8)
 
 
@@ -166,7 +166,7 @@ cdef uint64_t xx3_short(const uint8_t *p, size_t size, uint64_t seed) noexcept n
 
 
 cdef inline uint64_t xx3_mix(const uint8_t *p, size_t at, uint64_t seed) noexcept nogil:
-    # Mix 16 bytes with those at that place of the secret.
+    # Mix 16 bytes of data with the 16 bytes at offset `at` of the secret.
     return xx3_fold(xx_u64(p) ^ (xx_u64(XX3_SECRET + at) + seed), xx_u64(p + 8) ^ (xx_u64(XX3_SECRET + at + 8) - seed))
 
 
@@ -184,7 +184,7 @@ cdef inline uint64_t xx3_inwards(const uint8_t *p, size_t size, uint64_t seed) n
 cdef uint64_t xx3_medium(const uint8_t *p, size_t size, uint64_t seed) noexcept nogil:
     cdef uint64_t h = size * XXP1
     cdef size_t i
-    if size <= 128:   # members have no seed, which makes the secret a constant
+    if size <= 128:   # the store hashes with seed 0: a copy inlined for that case has a constant secret
         return xx3_inwards(p, size, seed) if seed else xx3_inwards(p, size, 0)
     for i in range(8):
         h += xx3_mix(p + 16 * i, 16 * i, seed)

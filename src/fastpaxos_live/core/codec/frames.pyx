@@ -21,12 +21,13 @@ cdef inline int64_t frame_length(uint64_t seed, const char *data, size_t size) n
 
 
 cdef inline bint frame_may_chain(const Head *h, const char *payload, size_t size) noexcept nogil:
-    # The value decides, so a frame needs no higher level than its value does.
+    # Whether the frame's checksum may stop at the value's header, whose own checksum covers the rest. Only values with
+    # XXH3 are chained like this, so a frame never needs a higher level than its value.
     return WITH_VALUE[h.type] and size >= VALUE_BYTES and value_hash(payload) == HASH_XXH3
 
 
 cdef bint frame_valid(uint64_t seed, const char *data, size_t length) noexcept nogil:
-    # Whether all bytes of the frame are as they were sealed.
+    # Whether the checksums of a whole frame are right.
     cdef const char *payload = data + HEADER_BYTES
     cdef size_t size = length - HEADER_BYTES
     cdef Head h
@@ -39,7 +40,7 @@ cdef bint frame_valid(uint64_t seed, const char *data, size_t length) noexcept n
 
 
 cdef uint64_t frame_checksum(uint64_t seed, const Head *h, const char *payload, size_t size) noexcept nogil:
-    # Header and payload need not be neighbours: only the stripes that have parts of the header are put together.
+    # Hash header and payload as one string without copying the payload: only the first two XXH64 stripes are assembled.
     cdef uint8_t first[2 * XX_STRIPE]
     cdef size_t head = HEADER_BYTES - 8, joined = u64_min(size, sizeof(first) - head)
     cdef Hashing state
@@ -88,7 +89,7 @@ cdef inline uint64_t value_checksum(uint64_t seed, uint16_t hash, const char *va
 
 
 cdef bint value_is_intact(uint64_t seed, const char *value, size_t size) noexcept nogil:
-    # Whether a value has a header, and a right checksum of a kind that it may have.
+    # Whether a value has a header, a kind of checksum that its kind of entry allows, and the right checksum.
     cdef ValueHead v
     if size < VALUE_BYTES:
         return False
@@ -107,14 +108,14 @@ cdef void value_seal(Buf *b, uint64_t seed, ValueHead *v) noexcept nogil:
 
 
 cdef inline uint64_t extend_log_hash(uint64_t hash, uint64_t checksum) noexcept nogil:
-    # Return the log hash after one more entry. The factor is odd, so equal entries never make two different hashes
-    # equal again.
+    # Return the log hash after one more entry. The factor is odd, so the step is a bijection: two logs that have
+    # diverged keep different hashes while they append equal entries.
     hash = (hash ^ checksum) * XXP1
     return hash ^ hash >> 32
 
 
 cdef inline uint32_t value_level(const char *value) noexcept nogil:
-    # Return the level that a value needs: the one that a members entry states, or else that of its checksum.
+    # Return the level that a value needs: the one that a members entry states, or else the one its checksum needs.
     cdef ValueHead v
     memcpy(&v, value, VALUE_BYTES)
     if v.kind == MEMBERS:
@@ -139,7 +140,7 @@ cdef bint members_are_sound(const char *value, size_t size) noexcept nogil:
 
 
 cdef inline size_t records_end(const char *value, size_t size) noexcept nogil:
-    # Return where the records of a members entry end: its founding may follow.
+    # Return where the records of a members entry end. From LEVEL_FOUNDING on, the founding (the log's id) follows them.
     return size - FOUNDING_BYTES if size > VALUE_BYTES and value_level(value) >= LEVEL_FOUNDING else size
 
 
@@ -161,15 +162,16 @@ cdef bint records_are_sound(const char *value, size_t size, uint32_t last) noexc
 
 
 cdef uint32_t group_zeros(const char *group, size_t size, uint64_t position, uint8_t *sparse) noexcept nogil:
-    # Return in how many sectors the group's bytes are all zero. After a crash, any other zero sector was never written.
-    # `sparse` becomes 1 if a sector has a single bit set: corruption can make that one zero as well.
-    cdef size_t at = SECTOR_BYTES - position % SECTOR_BYTES   # the header's sector has many bits
+    # Return how many sectors of the group are all zero. After a crash, a zero sector beyond that count shows a torn
+    # write. `sparse` becomes 1 if a sector has just one bit set, since corruption could turn that sector to zero as
+    # well.
+    cdef size_t at = SECTOR_BYTES - position % SECTOR_BYTES   # skip the header's sector: it has many bits
     cdef size_t end
     cdef uint64_t word
     cdef uint32_t zeros = 0, bits
     while at < size:
         word = xx_u64(group + at)
-        if word & (word - 1):   # the usual case
+        if word & (word - 1):   # the usual case: the sector's first word already has two bits set
             at += SECTOR_BYTES
             continue
         end = at + SECTOR_BYTES if at + SECTOR_BYTES < size else size
@@ -229,7 +231,7 @@ cdef bint group_parse(
             return False
         at += n
     while at < h.length:
-        if data[at] != data[end] or (data[at] != 0 and <uint8_t>data[at] != 0xFF):  # 0 in older logs
+        if data[at] != data[end] or (data[at] != 0 and <uint8_t>data[at] != 0xFF):  # older logs pad with zeros
             return False
         at += 1
     return True

@@ -1,7 +1,8 @@
 # Frames from peers: splits them off the input, validates them, and dispatches them.
 
 cdef bint log_fed(Log *log, uint32_t peer, uint32_t channel, size_t size) noexcept nogil:
-    # Handle `size` bytes that arrived. Return False if they are not valid frames of this peer.
+    # Handle `size` bytes that were received into the link's input. Return False if they are no valid frames of this
+    # peer.
     cdef Link *link = &log.peers[peer].links[channel]
     cdef const char *data
     cdef int64_t n
@@ -27,7 +28,8 @@ cdef bint log_fed(Log *log, uint32_t peer, uint32_t channel, size_t size) noexce
         log_lap(log, DOING_CHECKSUM, 0, <uint64_t>n)
         if not arrival_is_valid(log, peer, &h, data):
             return False
-        if not channel and (h.type == ACCEPT or h.type == HEARTBEAT):   # now: a deferred frame may outlast its link
+        # Note the peer's reign on arrival: a deferred frame may be handled after its connection has been replaced.
+        if not channel and (h.type == ACCEPT or h.type == HEARTBEAT):
             log.peers[peer].reign = u64_max(log.peers[peer].reign, h.number)
         if arrival_is_current(log, peer, &h) and not pending_defers(log, peer, &h, data):
             if h.type == ACCEPT and arrival_fills(&link.input, h.length):
@@ -41,12 +43,13 @@ cdef bint log_fed(Log *log, uint32_t peer, uint32_t channel, size_t size) noexce
 
 
 cdef inline bint arrival_fills(const Buf *input, size_t length) noexcept nogil:
-    # Whether the first frame is most of the input, and would not leave its buffer too empty.
+    # Whether the first frame is long and fills enough of the input buffer that its entry should keep the buffer.
     return length >= LONG_ENTRY_BYTES and buf_size(input) <= length + length // 4 and input.capacity <= 3 * length
 
 
 cdef void arrival_hand_over(Log *log, uint32_t peer, Buf *input, const Head *h) noexcept nogil:
-    # Handle the first frame, an ACCEPT. Its entry may keep the buffer, and the rest of the input gets another one.
+    # Handle the ACCEPT at the start of the input without a copy: its entry may keep the buffer, and the rest of the
+    # input moves to a new one.
     cdef Buf *arrived = &log.entries.arrived
     cdef const char *data = input.data + input.start
     arrived[0] = input[0]
@@ -60,7 +63,7 @@ cdef void arrival_hand_over(Log *log, uint32_t peer, Buf *input, const Head *h) 
 
 
 cdef void arrival_resume(Log *log) noexcept nogil:
-    # Start a new turn's budget, and handle deferred frames until it is spent, or one read of catch-up is done.
+    # Reset the turn's work budget, and handle deferred frames until it is spent or they exceed `fetch_bytes`.
     cdef uint64_t taken = 0
     cdef const char *data
     cdef Part part
@@ -71,7 +74,7 @@ cdef void arrival_resume(Log *log) noexcept nogil:
         memcpy(&part, data, sizeof(Part))
         memcpy(&h, data + sizeof(Part), HEADER_BYTES)
         expect(h.length == part.size, b"a deferred frame must keep its length")
-        buf_take(&log.pending.frames, sizeof(Part) + part.size)   # its bytes stay until the next frame arrives
+        buf_take(&log.pending.frames, sizeof(Part) + part.size)   # `data` stays valid until the next frame arrives
         log.pending.accepts -= h.type == ACCEPT
         taken += part.size
         arrival_on_frame(log, <uint32_t>part.number, &h, data + sizeof(Part))
@@ -106,7 +109,8 @@ cdef bint arrival_is_valid(Log *log, uint32_t peer, const Head *h, const char *d
 
 
 cdef bint arrival_is_sound(Log *log, const Head *h, const char *value) noexcept nogil:
-    # Whether the value of a valid frame can be applied. A chained frame is valid only with an intact value.
+    # Whether the value of a valid frame can be applied. For a chained frame, frame_valid has checked the value's
+    # checksum.
     cdef size_t size = h.length - HEADER_BYTES
     if h.version != VERSION_CHAINED and not value_is_intact(log.seed, value, size):
         return False
@@ -121,19 +125,20 @@ cdef inline bint arrival_is_near(Log *log, uint64_t number) noexcept nogil:
 
 
 cdef bint arrival_is_current(Log *log, uint32_t peer, const Head *h) noexcept nogil:
-    # Whether to handle a frame. A reply is dropped if its sender is no voter, or the request is from before a reboot.
+    # Whether to handle a frame. A reply is dropped if its sender is no voter, or if it answers a request from before
+    # this replica's reboot.
     debug_expect(h.sender == peer, b"a frame must come from the peer of its link")
     if OF_RECEIVER[h.type] and not members_note_reply(log, peer, h):
         paxos_drop(log, DROP_REPLACED)
         return False
-    if (h.type == ACK or h.type == HEARTBEAT_ACK) and h.sent > log.now:   # the clock restarts at a reboot
+    if (h.type == ACK or h.type == HEARTBEAT_ACK) and h.sent > log.now:   # a reboot resets the clock
         paxos_drop(log, DROP_UNASKED)
         return False
     return True
 
 
 cdef bint arrival_on_frame(Log *log, uint32_t peer, const Head *h, const char *data) noexcept nogil:
-    # Return False if no replica sends such a frame.
+    # Dispatch a valid frame by its type. Return False if no replica sends such a frame.
     debug_expect(
         not message_of[h.type] or h.instance <= <uint64_t>INSTANCE_MAX, b"a frame must be validated before its use")
     peer_note_progress(log, peer, h)
@@ -214,7 +219,7 @@ cdef void arrival_on_message(Log *log, uint32_t peer, const Head *h, const char 
     if arrival_step(log, peer, h, data) == IGNORED:
         paxos_drop(log, DROP_NEEDLESS)
     if (of_master or h.type == PROPOSE or h.type == ENLIST) and (log_serving(log) or log_candidate(log)):
-        paxos_raise(log, M_FOLLOWED)   # which may end a mastership or a candidacy
+        paxos_raise(log, M_FOLLOWED)   # the frame may have ended this replica's mastership or candidacy
     paxos_apply_chosen(log)
     if h.type == HEARTBEAT:
         divergence_compare(log, peer, h, data + HEADER_BYTES)
@@ -239,7 +244,8 @@ cdef void arrival_on_partial(Log *log, uint32_t peer, uint32_t channel, size_t n
 
 
 cdef void arrival_on_arriving(Log *log, uint32_t id, const Head *h, size_t new, bint is_first) noexcept nogil:
-    # Take the `new` bytes of a long frame for a sign of life, as of the time up to which its bytes have paid.
+    # Count the `new` bytes of a long, incomplete frame as a sign of life from its sender. Each byte earns a fixed time
+    # (ARRIVING_US), so a frame that arrives too slowly stops counting.
     cdef Peer *peer = &log.peers[id]
     cdef Coordinator *c = &log.machines.coordinator
     cdef Head out
@@ -254,11 +260,12 @@ cdef void arrival_on_arriving(Log *log, uint32_t id, const Head *h, size_t new, 
         arrival_raise_arriving(log, h.number, until - log.now)
     elif h.type == ENTRY and c.state == COORDINATOR_PREPARING:
         out = log_head(log, PROPOSE, c.number)
-        if h.number != c.number:   # an answer to an earlier attempt holds up the one to this attempt
+        if h.number != c.number:   # an ENTRY for an earlier attempt delays the peer's answer to this one
             arrival_raise_progress(log, id, &out, True)
-        if not c.votes:   # its own promise comes first: until that is durable, nobody may see the number
+        if not c.votes:   # the candidate must not show its number before its own promise is durable
             return
-        # The others must wait, too. A plain PROPOSE would make them send their entries again.
+        # A flagged PROPOSE tells the other acceptors to keep waiting. A plain one would make them send their entries
+        # again.
         out.flags = 1
         for other in range(1, log.replicas + 1):
             if members_is_reached(log, other, 0):
@@ -305,7 +312,7 @@ cdef bint arrival_drops_accept(Log *log, const Head *h, const char *value) noexc
 
 
 cdef void arrival_on_learn(Log *log, uint32_t peer, const Head *h, const char *data) noexcept nogil:
-    log.catchup.at = log.now   # also for a known entry: others follow it
+    log.catchup.at = log.now   # even a known entry shows progress, since new ones follow it
     log.peers[peer].fetch_sent = True
     if space_drops(log, h, data + HEADER_BYTES):
         return
@@ -318,8 +325,9 @@ cdef void arrival_on_learn(Log *log, uint32_t peer, const Head *h, const char *d
 
 
 cdef void arrival_on_nack(Log *log, uint32_t peer, const Head *h) noexcept nogil:
-    # A follower that reports a gap usually lacks the entries after it as well. Each further NACK would make the queue
-    # of a slow link longer, so wait until these have arrived, and most of the entries sent before have left.
+    # Resend the entries from the gap on, since a follower that reports a gap usually lacks the later ones as well.
+    # Resending for each NACK would swamp a slow link. So ignore NACKs until the resent entries have arrived and the
+    # link's queue is short.
     cdef Message m = arrival_message(log, peer, h)
     cdef uint64_t end = h.instance + SLOTS
     cdef int row

@@ -7,17 +7,18 @@
 #  3. A frame appended now is durable when `durable_group` reaches disk_frontier.
 
 cdef enum:
-    STALL_US_MIN = 1000000  # the disk is stalled if a write takes longer than this, and than STALL_LEASES
+    STALL_US_MIN = 1000000  # a write is stalled once it has taken longer than both this and STALL_LEASES leases
     STALL_LEASES = 4
 
 cdef struct LogDisk:
-    uint64_t seed              # of checksums: the cell's id
-    uint32_t replica           # whose log this is
-    uint32_t incarnation       # of that replica; 0: it is non-voting
+    uint64_t seed              # the seed of all checksums: the cell's id
+    uint32_t replica           # the id of the replica that owns this log
+    uint32_t incarnation       # the owner's incarnation; 0: the replica is non-voting
     uint32_t align             # groups end at multiples of this
     uint64_t segment           # bytes of the log in each file
     uint64_t stall_us          # a longer write means that the disk is stalled
-    Buf starts                 # of uint64_t: where the first group of each file begins
+    # Positions at which the log may begin (uint64_t): the first group of each file, and each group of log_cut.
+    Buf starts
     uint64_t first             # position of the first group after compaction
     uint64_t base              # position of the open group
     Buf open                   # the open group, with space for its header; empty without frames
@@ -26,34 +27,34 @@ cdef struct LogDisk:
     uint64_t durable_group     # all groups up to this index are durable
     uint64_t durable_position  # all bytes up to this position are durable
     uint64_t last_durable      # start of the last durable group: nothing after it proves that it was durable
-    uint64_t sealed            # end of the last seal
+    uint64_t sealed            # where the last seal ends (see disk_seal); 0 after any further frame
     uint64_t writing           # index of the group being written; 0: none
-    uint64_t writing_end       # position at which that group ends
+    uint64_t writing_end       # position at which the group being written ends
     uint64_t writing_since     # when the last group was handed to the disk
-    uint64_t excused_until     # a master stays despite this write until then, since the other disks are slow, too
-    uint64_t long_us           # that the group being written may take besides, for its length
-    uint64_t huge_bytes        # of the last frame above DISK_BYTES_HIGH
-    uint64_t huge_group        # the group with that frame
-    uint64_t announced_at      # when a long step was last announced, which happens each heartbeat; 0: it has ended
-    uint64_t slow_us           # the longest of the last writes; each further sync halves it
+    uint64_t excused_until     # until then a slow write does not depose a master: the other disks are slow, too
+    uint64_t long_us           # extra time that the group being written may take because of its length
+    uint64_t huge_bytes        # length of the last frame longer than DISK_BYTES_HIGH
+    uint64_t huge_group        # index of the group that holds the frame of `huge_bytes`
+    uint64_t announced_at      # when the current long step was last announced, as each heartbeat does; 0: none
+    uint64_t slow_us           # the longest recent write time; each further sync halves it
     uint64_t slow_at           # when `slow_us` was last set
     uint64_t promise_us        # how long a promise takes to become durable
     bint is_relaxed            # the driver syncs only the groups that ask for it
     bint is_syncing            # the driver syncs the group being written
     uint64_t sync_us           # how long a group takes to become durable, smoothed
-    uint64_t replaced          # first record that one in the open group replaces; 0: none
-    uint64_t replacing         # first record that one in the group being written replaces; 0: none
+    uint64_t replaced          # position of the first record that the open group supersedes; 0: none
+    uint64_t replacing         # position of the first record that the group being written supersedes; 0: none
     bint sync                  # the open group holds a promise, which is synced whatever the policy
     uint64_t chosen            # the commit index in the header of the previous group
     uint64_t limit             # frames that can be refused may extend the log up to here; 0: there is no limit
     uint64_t end               # with a limit: end of the last file, if known
     bint out_of_space          # the next entry did not fit
-    uint64_t space_limit       # `limit` and `end` as the free space has them, while `is_unlinked` overrides them
+    uint64_t space_limit       # `limit` and `end` by free space alone; `is_unlinked` overrides them
     uint64_t space_end
     bint is_unlinked           # the open file is lost, and no other can be made
-    uint64_t skips_to          # the group after the open one begins here, if that is later
-    bint is_held               # no group leaves until the directory has recorded a level (levels.pyx)
-    bint awaits_policy         # no group leaves until the driver follows a new fsync policy
+    uint64_t skips_to          # if above `base`: where the group after the open one begins (see log_skip)
+    bint is_held               # no group is written until the data directory has recorded a level (levels.pyx)
+    bint awaits_policy         # no group is written until the driver has adopted a new fsync policy
     bint was_nonvoting         # the replica wrote one of the replayed groups while it was non-voting
 
 
@@ -85,7 +86,7 @@ cdef void disk_append_promise(Log *log, uint64_t number) noexcept nogil:
 
 
 cdef inline void disk_replace(LogDisk *d, uint64_t position) noexcept nogil:
-    # The frame appended last takes the place of the record at this position, once it is durable.
+    # Note that the frame appended last supersedes the record at `position`, once that frame is durable.
     if not d.replaced or position < d.replaced:
         d.replaced = position
 
@@ -100,12 +101,13 @@ cdef inline uint64_t disk_backlog(LogDisk *d) noexcept nogil:
 
 
 cdef inline bint log_is_late(Log *log) noexcept nogil:
-    # Whether the disk falls behind.
+    # Whether so many bytes wait for the disk that new writes must wait.
     return disk_backlog(&log.disk) > DISK_BYTES_HIGH
 
 
 cdef inline bint disk_is_overrun(LogDisk *d) noexcept nogil:
-    # Whether the disk is so far behind that entries are dropped. One huge entry does not make it so.
+    # Whether the disk is so far behind that arriving entries are dropped. The last huge entry does not count towards
+    # that backlog.
     return disk_backlog(d) > 2 * DISK_BYTES_HIGH + (d.huge_bytes if d.huge_group > d.durable_group else 0)
 
 
@@ -115,12 +117,14 @@ cdef inline uint64_t disk_storing_us(Log *log, uint64_t size) noexcept nogil:
 
 
 cdef inline bint disk_is_stalled(LogDisk *d, uint64_t now) noexcept nogil:
-    # Whether a write hangs without an error. On a disk that is merely slow, it does not.
+    # Whether a write hangs without an error. The threshold rises with recent write times, so a disk that is merely slow
+    # does not count as stalled.
     return disk_is_busy(d) and now > d.writing_since + d.long_us + u64_max(d.stall_us, 2 * d.slow_us)
 
 
 cdef inline void disk_excuse(LogDisk *d, uint64_t sent, uint64_t now) noexcept nogil:
-    # Note that an entry has found its majority, and how long it has waited for that during this write.
+    # Excuse the current write in proportion to how long a chosen entry waited for its majority meanwhile. A long wait
+    # shows that the other disks are slow, too, so a change of master would not help.
     cdef uint64_t waited_us = now - u64_min(now, u64_max(sent, d.writing_since))
     d.excused_until = u64_max(d.excused_until, d.writing_since + u64_min(4 * waited_us, 2 * SYNC_US_MAX))
 
@@ -141,12 +145,13 @@ cdef inline uint64_t disk_end_with(LogDisk *d, uint64_t size) noexcept nogil:
 
 
 cdef inline bint disk_is_full(LogDisk *d, uint64_t size) noexcept nogil:
-    # Whether such a frame exceeds the limit.
+    # Whether a frame with `size` bytes of payload would exceed the limit.
     return d.limit and disk_end_with(d, size) > d.limit
 
 
 cdef inline bint disk_is_exhausted(LogDisk *d, uint64_t size) noexcept nogil:
-    # Whether such a frame exceeds even the reserve for frames that can't be refused.
+    # Whether a frame with `size` bytes of payload would exceed even the reserve beyond the limit. That reserve is for
+    # frames that can't be refused.
     return d.limit and d.end and disk_end_with(d, size) > d.end
 
 
@@ -162,7 +167,8 @@ cdef void log_limit(Log *log, uint64_t position, uint64_t end) noexcept nogil:
     expect(not end or position <= end, b"the limit must be within the log files")
     log.disk.space_limit, log.disk.space_end = position, end
     log.disk.limit = 1 if log.disk.is_unlinked else position
-    log.disk.end = 0 if log.disk.is_unlinked else end   # elections go on, so that reads do
+    # While the file is lost, `end` is 0 so that promises are still written: elections go on, and with them reads.
+    log.disk.end = 0 if log.disk.is_unlinked else end
     log.disk.out_of_space = False
 
 
@@ -172,7 +178,8 @@ cdef void log_note_unlinked(Log *log, bint is_unlinked) noexcept nogil:
 
 
 cdef void log_skip(Log *log, uint64_t position) noexcept nogil:
-    # Go on in the file after that position's. The frames of the open group have their places, so the gap follows it.
+    # Continue the log in the file after the one that holds `position`. The open group's frames already have their
+    # positions, so the gap comes after that group.
     cdef uint64_t following = (position // log.disk.segment + 1) * log.disk.segment
     if following > u64_max(log.disk.base, log.disk.skips_to):
         log.disk.skips_to = following
@@ -180,7 +187,7 @@ cdef void log_skip(Log *log, uint64_t position) noexcept nogil:
 
 
 cdef void disk_note_start(LogDisk *d) noexcept nogil:
-    # A group begins at `base`.
+    # Add `base` to `starts` if the group there is the first of its file.
     cdef const uint64_t *starts = <const uint64_t *>(d.starts.data + d.starts.start)
     cdef size_t count = buf_size(&d.starts) // sizeof(d.base)
     if not count or starts[count - 1] // d.segment != d.base // d.segment:
@@ -188,7 +195,7 @@ cdef void disk_note_start(LogDisk *d) noexcept nogil:
 
 
 cdef uint64_t disk_start(LogDisk *d, uint64_t position) noexcept nogil:
-    # Return the last of these starts that is not after the position, and whose group is durable.
+    # Return the last of `starts` that is not after `position` and whose group is durable, or else `first`.
     cdef const uint64_t *starts = <const uint64_t *>(d.starts.data + d.starts.start)
     cdef size_t count = buf_size(&d.starts) // sizeof(d.base)
     while count and (starts[count - 1] > position or starts[count - 1] >= d.durable_position):
@@ -201,14 +208,14 @@ cdef inline void log_relax_syncs(Log *log, bint is_relaxed) noexcept nogil:
 
 
 cdef void log_cut(Log *log) noexcept nogil:
-    # Make the open group one of these starts.
+    # Add the open group to `starts`, so that compaction can make the log begin there.
     if not disk_is_full(&log.disk, 0):
         buf_add(&log.disk.starts, &log.disk.base, sizeof(log.disk.base))
         disk_append_promise(log, log.machines.acceptor.promised)
 
 
 cdef void disk_compact(LogDisk *d, uint64_t position) noexcept nogil:
-    # The groups before this start are gone.
+    # Note that the groups before `position`, which is one of `starts`, are gone.
     d.first = position
     while buf_size(&d.starts) and (<const uint64_t *>(d.starts.data + d.starts.start))[0] < position:
         buf_take(&d.starts, sizeof(d.base))
@@ -233,9 +240,9 @@ cdef void disk_seal(Log *log) noexcept nogil:
 
 
 cdef size_t log_drain(Log *log, uint64_t *position, const char **data, bint *sync) noexcept nogil:
-    # Hand out the next group; return 0 without one. A log that can't grow records the commit index at once, since there
-    # may be no later group to do it. Otherwise a restart would propose the same entries again, and need the same space
-    # once more.
+    # Hand out the next group, and return its length, or 0 without one. A log that can't grow records the commit index
+    # at once, since there may be no later group to do it. Otherwise a restart would propose the same entries again, and
+    # need the same space once more.
     cdef Acceptor *a = &log.machines.acceptor
     cdef size_t size
     cdef uint32_t id
@@ -255,13 +262,13 @@ cdef size_t log_drain(Log *log, uint64_t *position, const char **data, bint *syn
 
 
 cdef inline bint disk_is_busy(const LogDisk *d) noexcept nogil:
-    # Whether the open group has to wait.
+    # Whether the open group must wait before it goes to the disk.
     return d.writing or d.is_held or d.awaits_policy
 
 
 cdef void log_await_policy(Log *log, bint awaits) noexcept nogil:
     if awaits and not disk_is_busy(&log.disk):
-        log.disk.writing_since = log.now   # a stall counts from here
+        log.disk.writing_since = log.now   # a wait for the policy counts as a stall from now on
     log.disk.awaits_policy = awaits
 
 
@@ -304,7 +311,7 @@ cdef size_t disk_drain(
 
 
 cdef bint disk_durable(LogDisk *d, uint64_t position) noexcept nogil:
-    # Return True if this completes the group that is being written.
+    # Note that the log is durable up to `position`; return whether that completes the group being written.
     debug_expect(position <= d.base, b"only written bytes can be durable")
     if not d.writing or position < d.writing_end:
         return False
@@ -317,7 +324,8 @@ cdef bint disk_durable(LogDisk *d, uint64_t position) noexcept nogil:
 
 
 cdef void disk_measure(LogDisk *d, uint64_t now) noexcept nogil:
-    # Update the estimates with the write that has just ended. One without a sync says nothing about syncs.
+    # Update the estimates of write times with the write that has just ended. A write without a sync says nothing about
+    # the time of syncs.
     cdef uint64_t took = now - d.writing_since
     expect(now >= d.writing_since, b"a write can't end before it began")
     if d.is_syncing or took > d.slow_us or now > d.slow_at + SLOW_KEPT_US:

@@ -2,22 +2,22 @@
 
 cdef struct Transition:        # one step of a machine, for traces
     uint32_t row               # the row taken
-    uint32_t type              # of the event
-    uint64_t now               # us
-    uint64_t before[SNAPSHOT]  # all variables before the step
-    uint64_t after[SNAPSHOT]   # all variables after the step
+    uint32_t type              # the event's type
+    uint64_t now               # us since boot
+    uint64_t before[SNAPSHOT]  # all variables of the machines before the step
+    uint64_t after[SNAPSHOT]   # all variables of the machines after the step
 
 cdef struct EventSource:  # the frame that an event came with, or the value being proposed
-    const Head *head      # of the frame
-    const char *value     # its payload
-    size_t size           # of the value
+    const Head *head      # the frame's header
+    const char *value     # the frame's payload, or the value being proposed
+    size_t size           # bytes of `value`
     Buf *own              # the value's buffer, if it may be taken over
-    uint64_t wall         # clock (ms) that came with a promise
+    uint64_t wall         # the sender's wall clock in ms, if the event is a promise
 
 cdef struct Held:    # a message that waits until a group is durable
-    uint64_t group   # index of that group
-    uint32_t to      # a replica, a set of replicas, or this replica for its machines
-    Message message  # sent unchanged
+    uint64_t group   # index of the write group that must be durable first
+    uint32_t to      # the receiver: a peer, a set of replicas, or this replica's own machines
+    Message message
 
 
 cdef int paxos_step(Log *log, const Message *m, const EventSource *source) noexcept nogil:
@@ -51,7 +51,7 @@ cdef int paxos_step(Log *log, const Message *m, const EventSource *source) noexc
 
 
 cdef inline Message paxos_event(Log *log, uint32_t type) noexcept nogil:
-    # Return an event of this replica itself.
+    # Return an event that originates at this replica.
     cdef Message m
     memset(&m, 0, sizeof(m))
     m.type = type
@@ -95,13 +95,14 @@ cdef void paxos_note_clock(Log *log, uint32_t id, uint64_t wall) noexcept nogil:
     cdef Peer *peer = &log.peers[id]
     cdef int64_t ahead = <int64_t>u64_min(wall, TIME_MS_MAX) - <int64_t>(log.now // 1000)
     expect(0 < id <= log.replicas, b"a promise must come from a replica of the cell")
-    if not peer.clock_known or peer.clock_ahead_ms < ahead:   # network delay only makes a clock look slow
+    # Keep the highest reading, since network delay can only make a peer's clock look slow.
+    if not peer.clock_known or peer.clock_ahead_ms < ahead:
         peer.clock_ahead_ms = ahead
     peer.clock_known = True
 
 
 cdef void paxos_open(Log *log) noexcept nogil:
-    # This replica has won an election. Pass the clocks of those that promised, as they are now, to the layer above.
+    # This replica has won an election. Give the layer above the wall clocks of the replicas that promised, as of now.
     cdef uint64_t walls[REPLICAS_MAX]
     cdef uint32_t id, count = 0
     debug_expect(log.machines.reign.state == REIGN_OPENING, b"a mastership must begin with its opening")
@@ -184,7 +185,7 @@ cdef void paxos_apply_chosen(Log *log) noexcept nogil:
             if size > SLOT_BYTES_LARGE:
                 entries_evict(log)
         log_lap(log, DOING_APPLY, 0, 0)
-        if log_opening(log) or log_serving(log) != log.served:   # only a new master waits for this event
+        if log_opening(log) or log_serving(log) != log.served:   # only a new master waits for APPLIED
             m = paxos_event(log, M_APPLIED)
             m.instance = log.entries.applied
             paxos_step(log, &m, NULL)
@@ -226,7 +227,7 @@ cdef void paxos_reconfigure(Log *log) noexcept nogil:
 
 # Messages that wait for the disk.
 cdef inline bint held_covers(const Held *held, const Held *earlier, uint64_t durable) noexcept nogil:
-    # Whether this is an ACK that makes an earlier one needless, once that group is durable.
+    # Whether `held` is an ACK that supersedes `earlier`, once the groups up to `durable` are durable.
     return (
         held.message.type == M_ACK and earlier.message.type == M_ACK and held.message.number == earlier.message.number
         and held.to == earlier.to and held.group <= durable
@@ -252,7 +253,7 @@ cdef void paxos_hold(Log *log, uint32_t to, const Message *m) noexcept nogil:
 
 
 cdef void log_durable(Log *log, uint64_t position) noexcept nogil:
-    # The disk has reached this position: send the messages that waited for it, and of a run of ACKs only the last.
+    # Send the messages that waited for the log to be durable up to `position`. Of consecutive ACKs, send only the last.
     cdef Held held
     cdef uint64_t done
     if not disk_durable(&log.disk, position):
@@ -265,7 +266,7 @@ cdef void log_durable(Log *log, uint64_t position) noexcept nogil:
             break
         buf_take(&log.held, sizeof(Held))
         if not (buf_size(&log.held) and held_covers(<Held *>(log.held.data + log.held.start), &held, done)):
-            held.message.now = log.now   # the timers that it starts here count from the end of the write
+            held.message.now = log.now   # timers that the message starts must count from the end of the write
             paxos_send_message(log, held.to, &held.message)
     paxos_apply_chosen(log)
 
@@ -276,7 +277,7 @@ cdef inline bint paxos_goes_to(Log *log, uint32_t peer, uint32_t to) noexcept no
 
 
 cdef void paxos_send_message(Log *log, uint32_t to, const Message *m) noexcept nogil:
-    # Send a message. This replica's machines take their copy at once, before any frame leaves.
+    # Send a message. If this replica is a receiver, its machines handle the message before any frame leaves.
     cdef EventSource own
     cdef Head h
     cdef uint32_t peer
@@ -289,7 +290,8 @@ cdef void paxos_send_message(Log *log, uint32_t to, const Message *m) noexcept n
         paxos_drop(log, DROP_ASKED)
         return
     if m.type == M_PROMISE:
-        if log.peers[to].shown_at == m.number:   # a second copy would hold up the answers to the new master
+        # Send a promise with long entries only once: a second copy would delay the answers to the new master.
+        if log.peers[to].shown_at == m.number:
             paxos_drop(log, DROP_ASKED)
             return
         paxos_send_entries(log, to, m)
@@ -344,7 +346,7 @@ cdef inline Head paxos_head(Log *log, const Message *m) noexcept nogil:
 
 cdef bint paxos_may_nack(Log *log, uint64_t instance) noexcept nogil:
     cdef bint full = disk_is_full(&log.disk, BATCH_BYTES)
-    if log.pending.accepts:   # a heartbeat has overtaken them
+    if log.pending.accepts:   # the gap is not real: a heartbeat has overtaken deferred ACCEPTs
         return False
     if (full or instance == log.nack_instance) and log.now < log.nack_at:
         return False
@@ -355,7 +357,7 @@ cdef bint paxos_may_nack(Log *log, uint64_t instance) noexcept nogil:
 
 
 cdef void paxos_send_entries(Log *log, uint32_t to, const Message *promise) noexcept nogil:
-    # All entries above the commit index go before the promise, in order.
+    # Send all entries above the commit index, in order; they must precede the promise.
     cdef uint64_t instance = promise.commit + 1
     cdef LogEntry *e
     cdef Message m
@@ -387,8 +389,8 @@ cdef void paxos_send_entries(Log *log, uint32_t to, const Message *promise) noex
 
 
 cdef inline bint paxos_is_stuck(Log *log, const LogEntry *e) noexcept nogil:
-    # Whether an entry has been without a majority for a lease. Then full disks must take it: a master that waited for
-    # it forever would keep its lease, and never answer a write.
+    # Whether an entry has been without a majority for a lease. Then even full disks must take it: a master that waited
+    # for it forever would keep its lease, and never answer a write.
     return e.instance > log.machines.acceptor.chosen and log.now >= e.sent + log.settings.lease_us
 
 
@@ -422,7 +424,7 @@ cdef void paxos_send_accept(Log *log, uint32_t to, const Message *m, const Event
     source.head = &h
     expect(
         paxos_step(log, &own, &source) == ROW_ACCEPTOR_ACCEPT, b"a master must accept its own proposal")
-    e = entries_get(log, m.instance)   # it has taken the value over
+    e = entries_get(log, m.instance)   # the acceptor's entry now owns the value's buffer
     for peer in range(1, log.replicas + 1):
         if paxos_goes_to(log, peer, to) and log.now >= log.peers[peer].paused_until:
             link_send_entry(log, peer, &h, e)
@@ -430,7 +432,8 @@ cdef void paxos_send_accept(Log *log, uint32_t to, const Message *m, const Event
 
 
 cdef Buf *paxos_value(Log *log, const Message *m, Buf *made) noexcept nogil:
-    # Return the value of a members or epoch entry, or that for an open instance: the offer, or a no-op in a gap.
+    # Return the value to propose: a members entry, an epoch entry, the value that the promises reported for this
+    # instance, or else a no-op.
     cdef uint64_t slot = m.instance % SLOTS
     cdef const Buf *before = NULL
     expect(m.instance > log.machines.acceptor.chosen, b"a proposal must be above the commit index")

@@ -1,81 +1,81 @@
 # The replicated log (PML 3, 4, 5.2): its parts and its interface. all.pxi says which file has which part.
 #
-# Functions named log_* are the interface: the layer above calls no others, and reads no field of Log. Those that
-# concern a single part are in its file. The log calls the layer above only through Host.
+# Functions named log_* are the interface: the layer above calls no others, and reads no field of Log. A log_* function
+# that concerns a single part is in that part's file. The log calls the layer above only through Host.
 
 cdef enum:
     RESENDS = 4  # a candidate repeats its PROPOSE this many times within a lease
 
 cdef struct LogStatus:                    # arrays are indexed by replica
-    uint64_t number                       # of this master, or else the highest promised
+    uint64_t number                       # this master's sequence number, or else the highest promised
     uint64_t promised                     # the highest number promised
     uint64_t chosen                       # the commit index
     uint64_t position                     # end of the log, including bytes not yet handed to the disk
     uint64_t granted_us                   # when the last lease granted to a master ends
     uint64_t disk_stalled_us              # for how long the disk has been stalled; 0: it is not
     uint64_t disk_sync_us                 # how long a write takes until it is durable, smoothed
-    bint disk_full                        # requests that can be refused will be
-    bint voting                           # it is a voter, and the leases granted before its start have expired
+    bint disk_full                        # the log is limited, so entries that can be refused are refused
+    bint voting                           # this replica is a voter, and its grants from before the start have expired
     uint32_t incarnation                  # 0: this replica is non-voting
-    bint caught_up                        # it is the master, or keeps up with one
-    uint64_t behind                       # chosen entries that it lacks, by the master's last heartbeat
-    bint named[REPLICAS_MAX + 1]          # the members entry has it, and not as REMOVED
-    uint64_t sub_lease_us_left            # of the one that it holds
-    uint32_t holders                      # replicas whose sub-leases its commits wait for, as bits
-    bint linked[REPLICAS_MAX + 1]         # both channels are open
-    bint heard[REPLICAS_MAX + 1]          # within a lease; only set on a master
-    bint lags[REPLICAS_MAX + 1]           # it lacks entries that were chosen long ago, on a master
-    uint64_t silent_us[REPLICAS_MAX + 1]  # since the peer was heard last, on a master
-    uint64_t acked[REPLICAS_MAX + 1]      # last instance acknowledged, on a master
+    bint caught_up                        # this replica is the master, or keeps up with one
+    uint64_t behind                       # chosen entries that this replica lacks, by the master's last heartbeat
+    bint named[REPLICAS_MAX + 1]          # the members entry lists the replica, and not as REMOVED
+    uint64_t sub_lease_us_left            # time left of the sub-lease that this replica holds
+    uint32_t holders                      # replicas with a sub-lease, for which this master's commits wait, as bits
+    bint linked[REPLICAS_MAX + 1]         # both channels to the replica are open
+    bint heard[REPLICAS_MAX + 1]          # the replica was heard within a lease; only set on a master
+    bint lags[REPLICAS_MAX + 1]           # the replica lacks entries that were chosen long ago; only on a master
+    uint64_t silent_us[REPLICAS_MAX + 1]  # time since the replica was last heard; only on a master
+    uint64_t acked[REPLICAS_MAX + 1]      # the last instance that the replica acknowledged; only on a master
 
 cdef struct Log:
-    LogSettings settings            # as given
+    LogSettings settings
     Host host                       # the layer above
-    uint64_t seed                   # of checksums
+    uint64_t seed                   # the seed of all checksums: the cell's id
     uint32_t me                     # id of this replica
     uint32_t replicas               # the highest id that was ever seen: loops over the replicas end here
     uint64_t now                    # us since boot
-    uint64_t wall                   # ms
-    Machines machines               # they make all decisions of the protocol
-    LogDisk disk                    # write groups
-    Entries entries                 # by instance
-    Buf extents                     # of Extent, at a witness
+    uint64_t wall                   # the wall clock in ms
+    Machines machines               # the state machines of spec/, which make all decisions of the protocol
+    LogDisk disk                    # the write-ahead log
+    Entries entries                 # the log's entries, by instance
+    Buf extents                     # a witness's sparse index: an array of Extent
     Peer peers[REPLICAS_MAX + 1]    # by replica
-    uint32_t limited_peers          # how many of them have `free_bytes`
-    Levels levels                   # of the cell
+    uint32_t limited_peers          # how many peers have reported limited disk space (`free_bytes`)
+    Levels levels                   # the cell's level
     Members members                 # who votes
-    PendingFrames pending           # received frames that wait
-    Divergence divergence           # comparisons with the master
-    Lag lag                         # behind the master
-    HandOverPause pause             # of the mastership
-    Confirmation confirmation       # of the mastership
-    SubLeases sub_leases            # their horizons
+    PendingFrames pending           # received frames whose handling is deferred
+    Divergence divergence           # comparisons of log hashes with the master's
+    Lag lag                         # how far this replica is behind its master
+    HandOverPause pause             # the pause of requests during a hand-over
+    Confirmation confirmation       # the rounds in which a majority confirms that this replica is still master
+    SubLeases sub_leases            # the horizons of sub-leases: bounds for the master's clock while they last
     Serials serials                 # what promises say about published messages
-    bint announces_run              # the request of its long step has run
-    bint has_heard_run              # the last BUSY of another master said so
+    bint announces_run              # the request of this master's long step has run; its BUSY frames say so
+    bint has_heard_run              # another master's last BUSY said that the request of its long step has run
     CatchUp catchup                 # this replica catches up from a peer
     FetchServer server              # peers catch up from this replica
-    uint64_t dropped[DROP_REASONS]  # frames, by reason (spec/drops.py)
-    uint64_t gone_number            # of a Gone for the next tick; 0: there is none
-    uint64_t gone_lease             # of the same
+    uint64_t dropped[DROP_REASONS]  # counts of dropped frames, by reason (spec/drops.py)
+    uint64_t gone_number            # the sequence number of a dead master, for the next tick's Gone event; 0: none
+    uint64_t gone_lease             # how long that Gone event lets grants last, in us
     # For questions.pyx.
-    uint64_t random                 # state of the generator
+    uint64_t random                 # state of the random number generator
     uint64_t jitter_us              # the random part of the wait before the next election
     uint64_t commit_us              # how long a majority took for the last entry of this master
-    uint64_t committed_at           # when that was
+    uint64_t committed_at           # when `commit_us` was measured
     # For events.pyx.
-    uint32_t machines_used          # a bit each; the others take no event
+    uint32_t machines_used          # a bit for each machine in use; the others get no events
     bint is_started                 # the replay is over, and the clock is set
-    Buf held                        # of Held
-    Buf offers[SLOTS]               # values that came with promises
+    Buf held                        # a queue of Held: messages that wait for the disk
+    Buf offers[SLOTS]               # values that acceptors reported with their promises, by instance % SLOTS
     uint64_t offered[SLOTS]         # the instances of `offers`
     bint served                     # whether this replica is master, as last reported to the layer above
     uint64_t lease_to_store          # a lease duration (us) that must become durable before it is granted; 0: none
-    bint noop_wanted                # a follower needs an entry of this master to start accepting: propose any
-    uint64_t nack_at                # until then it sends no further NACK for `nack_instance`
+    bint noop_wanted                # a follower needs an entry of this master to start accepting; any will do
+    uint64_t nack_at                # until then this replica sends no further NACK for `nack_instance`
     uint64_t nack_instance
-    bint tracing                    # record each row taken
-    Buf transitions                 # of Transition
+    bint tracing                    # whether each step of a machine is recorded in `transitions`
+    Buf transitions                 # a queue of Transition
     Stopwatch stopwatch
 
 
@@ -141,7 +141,7 @@ cdef void log_free(Log *log) noexcept nogil:
 
 # Time.
 cdef void log_clock(Log *log, uint64_t now, uint64_t wall) noexcept nogil:
-    expect(now >= log.now, b"the clock must be monotonic")   # it measures leases
+    expect(now >= log.now, b"the clock must be monotonic")   # leases are measured with this clock
     log.now = now
     log.wall = wall
 
@@ -169,12 +169,13 @@ cdef inline bint log_has_crashed(const Log *log) noexcept nogil:
 
 
 cdef inline uint64_t log_reign_of(const Log *log, uint32_t peer) noexcept nogil:
-    # Return the highest number at which a peer has reigned, as its present connection shows; 0: at none.
+    # Return the highest sequence number with which a peer has led on its current connection, or 0.
     return log.peers[peer].reign
 
 
 cdef void log_note_death(Log *log, uint32_t peer, uint64_t wait_us) noexcept nogil:
-    # Only the next tick has a clock that was read after the death, and so after the last sub-lease began.
+    # Defer the Gone event to the next tick. Only that tick has a clock reading from after the death, and so from after
+    # the dead master's last sub-lease began.
     if log.peers[peer].reign > log.gone_number:
         log.gone_number, log.gone_lease = log.peers[peer].reign, wait_us
 
@@ -189,7 +190,7 @@ cdef void log_tick(Log *log, bint nudge) noexcept nogil:
     # Do the work that waits for a turn or a timer. `nudge` asks for a heartbeat.
     cdef uint32_t id
     debug_expect(log.pending.work_before <= log.pending.work, b"the work counter must not decrease")
-    if not nudge:   # a nudge may come in the middle of a turn
+    if not nudge:   # a nudge may come in the middle of a turn, so it skips the work of a new turn
         arrival_resume(log)
         if log.gone_number:
             log_raise_gone(log)
@@ -250,12 +251,12 @@ cdef inline bint log_serving(Log *log) noexcept nogil:
 
 
 cdef inline bint log_settled(Log *log) noexcept nogil:
-    # Whether the layer above knows everything that the machines know.
+    # Whether the layer above has been told the current role and all chosen entries.
     return log.served == log_serving(log) and log.entries.applied == log.machines.acceptor.chosen
 
 
 cdef inline bint log_opening(Log *log) noexcept nogil:
-    # Whether this replica was elected, and is taking over or raising an old cell.
+    # Whether this replica was elected, but still takes over or raises an old cell's level.
     cdef Machines *s = &log.machines
     return s.coordinator.state == COORDINATOR_RECOVERING or (s.reign.state != REIGN_IDLE and not log_serving(log))
 
@@ -270,14 +271,15 @@ cdef inline uint32_t log_leader(Log *log) noexcept nogil:
 
 
 cdef uint64_t log_majority_at(Log *log) noexcept nogil:
-    # Return until when a majority is known to have been in touch, by its own answers or its master's word; or 0.
+    # Return the last time at which a majority is known to have been in touch, or 0. A master knows that from the
+    # answers it gets. A follower assumes it for as long as it has a master.
     if log.machines.reign.state != REIGN_IDLE:
         return reign_last(&log.machines, log.now)
     return log.now if log_master(log) else 0
 
 
 cdef inline uint64_t log_give_up_us(const Log *log) noexcept nogil:
-    # Return after how long a silence of the majority a master resigns.
+    # Return how long a master goes without hearing from a majority before it resigns.
     return log.machines.give_up
 
 
@@ -306,13 +308,13 @@ cdef inline uint64_t log_excused_until(Log *log) noexcept nogil:
 
 
 cdef inline bint log_inherits_long_step(Log *log) noexcept nogil:
-    # Whether it takes over from a master that has not finished a long step.
+    # Whether this replica takes over from a master that has not finished a long step.
     return log.machines.reign.state == REIGN_OPENING and election_inherits(&log.machines)
 
 
 cdef bint log_is_applied_by_majority(Log *log, uint64_t instance, uint64_t applied_at) noexcept nogil:
-    # Whether a majority has applied an entry that this master applied at that time. A follower that has the entry
-    # answers a later heartbeat only when it has applied it.
+    # Whether a majority has applied `instance`, which this master applied at `applied_at`. A follower that has the
+    # entry answers a later heartbeat only after applying the entry.
     cdef uint32_t id, done = 0
     for id in range(1, log.replicas + 1):
         if log_is_voter(log, id):
@@ -321,12 +323,13 @@ cdef bint log_is_applied_by_majority(Log *log, uint64_t instance, uint64_t appli
 
 
 cdef void log_announce(Log *log, uint64_t wait_us, bint has_run) noexcept nogil:
-    # Tell all replicas that the cell may be silent for that long, because of a long step; 0: it has ended.
+    # Tell all replicas that a long step may keep the cell silent for `wait_us`; 0: the step has ended.
     cdef Message m = paxos_event(log, M_ANNOUNCE)
     cdef uint64_t seen_until
     debug_expect(wait_us <= SPAN_US_MAX, b"an announcement must be one that the peers take")
     m.wait, log.announces_run = wait_us, has_run and log_level(log) >= LEVEL_RUNS
-    if log.disk.writing and log.disk.announced_at:   # the step may have kept this replica from seeing the write end
+    # A long step may keep this replica from seeing the end of a disk write. That time must not count as a stall.
+    if log.disk.writing and log.disk.announced_at:
         seen_until = u64_max(log.disk.announced_at, log.disk.writing_since) + log.settings.beat_us
         log.disk.writing_since += log.now - u64_min(log.now, seen_until)
     log.disk.announced_at = log.now if wait_us else 0
@@ -334,7 +337,7 @@ cdef void log_announce(Log *log, uint64_t wait_us, bint has_run) noexcept nogil:
 
 
 cdef void log_pretend_deposed(Log *log) noexcept nogil:
-    # Step down for no reason.
+    # Step down as if deposed, for tests (PML 6.3).
     paxos_raise(log, M_LOST)
     paxos_apply_chosen(log)
 
@@ -345,7 +348,8 @@ cdef inline bint log_may_read(Log *log) noexcept nogil:
 
 
 cdef inline void log_ask_majority(Log *log) noexcept nogil:
-    # Begin the round that is wanted, if it is due. The clock must have been sampled after the wish.
+    # Begin a round of confirmation if one is wanted and due. The clock must have been read after the round was
+    # requested.
     if log.confirmation.is_wanted and confirmation_ask(log):
         timers_tick(log, True)
 
@@ -406,7 +410,7 @@ cdef uint64_t log_highest(Log *log) noexcept nogil:
 
 
 cdef uint64_t log_newest(Log *log) noexcept nogil:
-    # Return the number of the last entry, or 0.
+    # Return the sequence number at which the last entry was accepted, or 0.
     return host_accepted_at(&log.machines, log.entries.highest)
 
 
@@ -445,7 +449,7 @@ cdef inline bint log_wants_value(Log *log) noexcept nogil:
 
 
 cdef void log_propose(Log *log, Buf *value) noexcept nogil:
-    # Propose a value. This takes over its bytes.
+    # Propose a value at the instance after log_proposed. The log takes over the buffer's bytes.
     cdef Message m = paxos_event(log, M_SUBMIT)
     cdef EventSource source
     memset(&source, 0, sizeof(source))
@@ -497,8 +501,8 @@ cdef void log_status(Log *log, LogStatus *status) noexcept nogil:
 
 
 cdef uint64_t log_standing(Log *log) noexcept nogil:
-    # Return the master, and as bits who is connected and whether this replica votes. This is much cheaper than the
-    # whole status, so that an edge can afford it in each turn.
+    # Return the master's id and, in the bits below it, whether this replica votes and which peers are connected. This
+    # is much cheaper than log_status, so that an edge can check for changes in each turn.
     cdef uint64_t bits = log_master(log)
     cdef uint32_t id
     bits = bits << 1 | (log.machines.acceptor.state == ACCEPTOR_VOTING)

@@ -1,16 +1,18 @@
 # Admission: every reason to refuse or delay a request, in the order in which a request meets them.
 #
-#  1. admit_request, after parsing: it is too large, has too many keys, or is large but stores no large value. Before
-#     that, admit_large lets large requests take turns.
+#  1. admit_request, after parsing: the request is too large, has too many keys, or is large but stores no large value.
+#     Before that, admit_large lets large requests take turns.
 #  2. admit_queued, after MULTI: the memory is full. transaction.pyx has the rules of MULTI itself.
-#  3. admit_level, if it is above the level that the cell is known to have: refuse it, wait, or let the master decide.
+#  3. admit_level, if the request is above the cell's known level: refuse it, wait, or let the master decide.
 #     Then replica_route, at a replica that is not the master: redirect it, forward it, or wait for a master.
-#  4. admit_write, at the master: judge_write has each reason, and defer_write what follows from it. A write waits until
-#     its deadline (deadlines.pyx). All others go into the open batch, by batch_append, unless futile.pyx answers them.
-#  5. admit_read, admit_deferred_read: the replies of the batch are full.
+#  4. admit_write, at the master: judge_write has each reason, and defer_write what follows from it. A delayed write
+#     waits at most until its deadline (deadlines.pyx). An admitted one enters the open batch through batch_append,
+#     unless it would change nothing and futile.pyx answers it.
+#  5. admit_read, admit_deferred_read: the read is too costly, or its batch has no room for the reply.
 #
-# The bounds of a request refuse nothing, since they are often far too high. If they exceed a limit on time, bytes or
-# memory, it runs on the copies as a script does, where a meter counts what it really does.
+# A request's bounds (upper estimates of its time, bytes and memory) are often far too high, so they alone refuse
+# nothing. A request whose bounds exceed a limit runs on the copies, the master's scratch databases, as a script does.
+# There a meter counts what it really does.
 #
 # Unless noted, a function returns False if the request has to wait and be retried.
 #
@@ -43,19 +45,20 @@ cdef enum WriteVerdict:
     WRITE_MAY_FLOOD
 
 cdef struct WriteBounds:
-    uint64_t work_bytes    # The most bytes that applying the write may handle. They count against the batch's limit.
-    uint64_t reply_bytes   # The longest reply, if that may be long. It counts against the client's limit.
+    uint64_t work_bytes    # the most bytes that applying the write may handle; counts against the batch's limit
+    uint64_t reply_bytes   # the longest possible reply, or 0 if it is short; counts against the client's limit
 
 cdef enum:
-    MOVED_BYTES = 320    # for a redirection
-    IDLE_US = 1_000_000  # between two checks for idle clients
+    MOVED_BYTES = 320    # buffer size for a -MOVED reply
+    IDLE_US = 1_000_000  # interval between two checks for idle clients
 
 cdef const char *ERR_NO_MASTER = b"-CLUSTERDOWN The cell has no master\r\n"
 
 
 # 1. After parsing.
 cdef inline bint admit_request(const ReplicaState *replica, Client *c, bint oversized) noexcept nogil:
-    # Return False if the request is rejected, and replaced by its error. `oversized`: the parser skipped it.
+    # Return False if the request is rejected, and replaced by its error. `oversized` means that the parser has skipped
+    # the request for its size.
     if oversized:
         return admit_skipped(c)
     return request_size(c) <= ITEM_BYTES * REQUEST_KEYS_MAX or admit_long(&replica.settings, c)
@@ -84,8 +87,9 @@ cdef bint admit_long(const Settings *s, Client *c) noexcept nogil:
 
 
 cdef bint admit_large(ReplicaState *replica, Client *c) noexcept nogil:
-    # Whether to go on parsing a large request. Its operation is a second copy, and the log makes more. So it waits
-    # while another one has such copies here, unless none has had its turn for write_timeout.
+    # Whether to go on parsing a large request. Encoding and logging copy a request several times. To bound memory, a
+    # large request waits while another one has such copies at this replica, unless no large request has proceeded
+    # within write_timeout.
     cdef uint64_t since = u64_max(c.request.waiting_since, replica.large_at)
     cdef bint is_taken = replica.flight_memory + replica.open.growth.memory > USUAL_REQUEST_BYTES_MAX
     cdef const Client *other
@@ -109,7 +113,8 @@ cdef bint admit_large(ReplicaState *replica, Client *c) noexcept nogil:
 
 # 2. After MULTI.
 cdef bint admit_queued(ReplicaState *replica, Client *c) noexcept nogil:
-    # Return False if the request is rejected: it needs memory. A follower learns that only at EXEC.
+    # Return False if a request after MULTI is rejected for lack of memory. Only the master checks this, so a follower's
+    # client gets the error at EXEC.
     debug_expect(c.transaction != TRANSACTION_OUTSIDE, b"only a transaction queues requests")
     if not replica_is_memory_full(replica) or not replica_serving(replica):
         return True
@@ -123,17 +128,17 @@ cdef bint admit_queued(ReplicaState *replica, Client *c) noexcept nogil:
 
 # 3. Above the cell's level, and at a replica that is not the master.
 cdef LevelVerdict admit_level(ReplicaState *replica, const Client *c, uint32_t level) noexcept nogil:
-    # Return the verdict on a request of a higher level than log_level_served. A follower may lag behind the rise.
-    # So the master decides, unless its program does not know the request.
+    # Return the verdict on a request of a higher level than log_level_served. A follower may not have applied a rise of
+    # the level yet. So it lets the master decide, unless the master's release does not know the request.
     cdef uint32_t master = replica_remote_master(replica, c)
     if level > log_level_supported(&replica.log):
         return LEVEL_LACKING
     if replica_serving(replica):
         return LEVEL_AWAITED if level <= log_level_needed(&replica.log) else LEVEL_LACKING
     if not master:
-        return LEVEL_PASSED_ON   # to replica_route, which waits for one
+        return LEVEL_PASSED_ON   # replica_route waits for a master
     if not link_may_send(&replica.log, master, 1, HEADER_BYTES):
-        return LEVEL_AWAITED     # whatever is queued now may reach another program later
+        return LEVEL_AWAITED     # a request queued now may later reach a master of another release
     return LEVEL_PASSED_ON if level <= log_peer_level(&replica.log, master) else LEVEL_LACKING
 
 
@@ -145,9 +150,11 @@ cdef bint replica_route(ReplicaState *replica, Client *c) noexcept nogil:
         return False
     if c.peer and not log_opening(&replica.log):
         return replica_refuse(replica, c, ERR_NOT_DONE[MASTER_CHANGED])
-    if db_unlikely(log_is_witness(&replica.log)):   # marks and pushes need the writes applied here, so it can't forward
+    # A witness can't forward: failover marks and pushes need the writes to be applied at the forwarding replica.
+    if db_unlikely(log_is_witness(&replica.log)):
         return replica_refuse_as_witness(replica, c)
-    if not client_is_exec(c) and replica_moved(replica, c, moved):   # another replica lacks the queued commands
+    # EXEC is never redirected, since the commands that it executes are queued at this replica.
+    if not client_is_exec(c) and replica_moved(replica, c, moved):
         return replica_refuse(replica, c, moved)
     master = replica_remote_master(replica, c)
     if master:
@@ -170,14 +177,14 @@ cdef bint replica_wait_for_master(ReplicaState *replica, Client *c) noexcept nog
 
 
 cdef uint32_t replica_remote_master(ReplicaState *replica, const Client *c) noexcept nogil:
-    # Return the master, if that is another replica.
+    # Return the master if it is another replica and this client's requests may go there; otherwise 0.
     if c.peer or replica_serving(replica) or log_opening(&replica.log):
         return 0
     return log_master(&replica.log)
 
 
 cdef bint replica_moved(ReplicaState *replica, const Client *c, char *moved) noexcept nogil:
-    # Write the redirection to the master that this request gets. Return False if it gets none, as without keys.
+    # Write the request's -MOVED reply into `moved`. Return False if it gets none, for example because it has no keys.
     cdef int redirect = replica.settings.redirect
     cdef uint32_t master = 0
     if redirect == REDIRECT_MOVED or (redirect == REDIRECT_AUTO and c.redirect):
@@ -194,7 +201,8 @@ cdef bint admit_write(ReplicaState *replica, Client *c) noexcept nogil:
     cdef WriteVerdict verdict
     debug_expect(replica_serving(replica), b"only the master admits writes")
     debug_expect(db_op_level(request_op(c)) <= log_level(&replica.log), b"no operation may be above the cell's level")
-    if not connection_write(c):   # its reply would overtake one that the client awaits from elsewhere
+    # The write waits if its reply would overtake one that another replica still owes the client.
+    if not connection_write(c):
         return False
     replica.clock.is_relied_on = True
     verdict = judge_write(replica, c, &bounds)
@@ -208,31 +216,32 @@ cdef bint admit_write(ReplicaState *replica, Client *c) noexcept nogil:
 
 
 cdef inline WriteVerdict judge_write(ReplicaState *replica, Client *c, WriteBounds *bounds) noexcept nogil:
-    # Return the first reason to keep a write out of the open batch. If there is none, `bounds` has its bounds.
+    # Return the first reason to keep a write out of the open batch. If there is none, fill in `bounds`.
     cdef const char *op = request_op(c)
     cdef size_t size = db_op_size(op)
     cdef Batch *b = replica.open
     cdef WriteVerdict verdict
     cdef bint is_full
     if db_is_replica(&replica.dbs) and not c.request.needs & NEEDS_SCRIPT and db_op_has(op, CHANGES_KEYS):
-        return WRITE_AT_REPLICA       # the cell follows a Redis, whose keys it would no longer equal
+        return WRITE_AT_REPLICA       # the cell replicates a Redis server, and must keep the same keys
     if replica_lacks_disk(replica, c):
         return WRITE_LACKS_DISK       # the rest of the disk is kept for deletions and snapshots
     if replica_lacks_memory(replica, c):
         return WRITE_LACKS_MEMORY     # the store is above `maxmemory`, and this write may add to it
     if db_unlikely(size >= HUGE_BYTES) and replica_is_too_huge(replica, c):
-        return WRITE_TOO_HUGE         # its copies in buffers and the log would exceed the container's memory
+        return WRITE_TOO_HUGE         # the write's copies in buffers and log would exceed the container's memory
     if db_unlikely(replica.eviction.policy) and eviction_is_near(replica, c) and eviction_meets_ceiling(replica, c):
-        return WRITE_AT_CEILING       # keys must be evicted first, or a cache's table would grow
+        return WRITE_AT_CEILING       # keys must be evicted first, or a cache's hash table would grow
     if db_unlikely(c.request.needs & (NEEDS_SCRIPT | NEEDS_COPIES)):
-        return WRITE_ON_COPIES        # the log gets what it writes, and not the request itself
+        return WRITE_ON_COPIES        # the log gets the request's effects, and not the request itself
     if db_unlikely(replica.scripts.waiting.end != 0) and scripts_are_delayed(replica, c):
-        return WRITE_BEHIND_SCRIPTS   # scripts wait until all is applied, and steady writes would starve them
+        return WRITE_BEHIND_SCRIPTS   # scripts wait until the log is applied; steady writes would starve them
     is_full = batch_is_full(b, &replica.settings) or log_is_late(&replica.log) or replica_may_exceed_memory(replica)
     is_full = is_full or (room_is_awaited(replica) and room_is_ahead(replica))
     if c.request.reply_bound and (is_full or batch_lacks_space(b, c.request.reply_bound, c.request.waiting_since)):
-        return WRITE_LACKS_ROOM       # still, by the bound of its last try: to compute that again may take long
-    if replica_is_too_costly(replica, c):   # it may hold up the cell, unless the client's own writes shorten values
+        return WRITE_LACKS_ROOM       # judged by the last attempt's bound, which is costly to compute again
+    # A costly write could hold up the cell. The client's pending writes go first, as they may make it cheaper.
+    if replica_is_too_costly(replica, c):
         return WRITE_BEHIND_OWN if c.pending else WRITE_COSTLY
     verdict = judge_bounds(replica, c, is_full, bounds)
     if verdict != WRITE_ADMITTED:
@@ -242,7 +251,7 @@ cdef inline WriteVerdict judge_write(ReplicaState *replica, Client *c, WriteBoun
 
 cdef inline WriteVerdict judge_bounds(
         ReplicaState *replica, Client *c, bint is_full, WriteBounds *bounds) noexcept nogil:
-    # Compute the bounds of a write, which are 0 for a plain SET, and judge it by them.
+    # Compute a write's bounds on work and reply size, and judge it by them. Both are 0 for a plain SET.
     cdef const char *op = request_op(c)
     cdef uint64_t work = 0, reply = 0
     if db_gives_value(op):
@@ -250,11 +259,11 @@ cdef inline WriteVerdict judge_bounds(
     elif db_takes_long(op) or db_op_count(op) > COST_FREE_KEYS:
         work = replica_work_bound(replica, c)
         if db_op_code(op) == OP_BITFIELD and not db_op_flags(op) & FIELD_ALONE:
-            reply = request_size(c)   # each step is longer than its result
+            reply = request_size(c)   # each subcommand of BITFIELD is longer than its result
     if reply and c.pending and c.hooked_bytes + reply > HOOKED_BYTES_MAX:
         return WRITE_MAY_FLOOD        # applying a batch can't pause until the client has read its replies
     if work and not is_full and replica_may_be_too_large(replica, c, work) and request_may_use_copies(c):
-        return WRITE_COSTLY           # only a run can show whether it stays within the limits on bytes and memory
+        return WRITE_COSTLY           # only a run on the copies shows whether the write stays within the limits
     if is_full or batch_lacks_space(replica.open, work, c.request.waiting_since):
         c.request.reply_bound = work
         return WRITE_LACKS_ROOM       # the batch is full, the disk is behind, or others have waited longer
@@ -289,7 +298,7 @@ cdef bint defer_write(ReplicaState *replica, Client *c, WriteVerdict verdict) no
     if verdict == WRITE_MAY_FLOOD:
         return admit_overestimated(replica, c)
     debug_expect(verdict == WRITE_BEHIND_OWN, b"each verdict has its consequence")
-    return False   # the replies to its earlier writes give the client its next turn
+    return False   # the replies to its earlier writes wake the client
 
 
 cdef inline void batch_append(ReplicaState *replica, Client *c, const WriteBounds *bounds) noexcept nogil:
@@ -325,8 +334,9 @@ cdef bint admit_costly(ReplicaState *replica, Client *c) noexcept nogil:
 
 
 cdef bint admit_overestimated(ReplicaState *replica, Client *c) noexcept nogil:
-    # The replies of this client may be too long for one more: applying a batch can't pause until it reads them. But if
-    # that is due to a few long members, the copies show the real size.
+    # Handle a request whose reply bound, added to those of the client's pending replies, exceeds the limit. Usually it
+    # waits, since applying a batch can't pause until the client reads. But if a few long members of a collection
+    # inflate the bound, the request runs on the copies, which show the real size.
     if c.request.needs or not db_has_long_outlier(&replica.dbs, request_op(c)) or replica_lacks_disk(replica, c):
         return False
     return admit_costly(replica, c)
@@ -338,7 +348,7 @@ cdef inline bint replica_lacks_disk(ReplicaState *replica, const Client *c) noex
 
 
 cdef bint replica_lacks_disk_from(ReplicaState *replica, size_t at) noexcept nogil:
-    # The same for the writes that a script has added to the open batch.
+    # Whether the disks lack space for the writes that a script has added to the open batch, from offset `at` on.
     cdef const Buf *body = &replica.open.body
     while at < body.end and log_full(&replica.log, batch_size(replica.open)):
         if log_full_for(&replica.log, batch_size(replica.open), admission_left_by(body.data + at)):
@@ -356,7 +366,8 @@ cdef uint32_t admission_left_by(const char *op) noexcept nogil:
 
 
 cdef inline bint request_may_use_copies(const Client *c) noexcept nogil:
-    # The try of a blocking request is one command, whose own limits keep it short.
+    # A blocking request needs no copies: each try is one command, whose own limits keep it short. Requests about the
+    # history of changes can't use the copies, which lack that history.
     return not (c.request.needs & NEEDS_TRIES or db_op_has(request_op(c), ON_HISTORY))
 
 
@@ -365,7 +376,7 @@ cdef inline bint replica_may_be_too_large(ReplicaState *replica, const Client *c
 
 
 cdef bint replica_may_outgrow(ReplicaState *replica, const Client *c) noexcept nogil:
-    # Whether the request may handle so many bytes that, as a MultiOp in the log, it would do nothing.
+    # Whether the request may handle more than HANDLED_BYTES_MAX, in which case its logged MultiOp would do nothing.
     cdef const char *op = request_op(c)
     cdef Growths growths
     cdef Parts parts, counted
@@ -385,14 +396,14 @@ cdef inline bint replica_is_over_memory(const ReplicaState *replica) noexcept no
 
 
 cdef bint replica_is_memory_full(ReplicaState *replica) noexcept nogil:
-    # Expired keys that are not removed yet will free memory soon, and so will eviction.
+    # A store above its limit is not full while expired keys await removal, or while eviction can free memory.
     if not replica_is_over_memory(replica) or db_frees_soon(&replica.dbs):
         return False
     return not eviction_may_help(replica)
 
 
 cdef inline bint replica_lacks_memory(ReplicaState *replica, const Client *c) noexcept nogil:
-    # A retry in a session needs none: it gets its first reply. Nor does a write that is sent to another cell.
+    # A session's retry needs no memory, as it only gets its first reply again. Nor does a write for another cell.
     return replica_is_over_memory(replica) and db_op_has(request_op(c), NEEDS_MEMORY) and not (
         db_is_settled(&replica.dbs, request_op(c)) or clustering_is_foreign(replica, request_op(c)))
 
@@ -409,7 +420,7 @@ cdef bint replica_refuse_memory(ReplicaState *replica, Client *c) noexcept nogil
 
 
 cdef inline bint replica_lacks_room(const ReplicaState *replica, uint64_t size, uint64_t copies) noexcept nogil:
-    # Whether writes of that size are huge, and so many copies of them don't fit into the container.
+    # Whether a write of `size` bytes is huge, and `copies` copies of it exceed the container's memory.
     return size >= HUGE_BYTES and replica_memory_used(replica) + copies * size > replica.settings.used_bytes_max
 
 
@@ -423,14 +434,14 @@ cdef bint replica_is_too_huge(ReplicaState *replica, const Client *c) noexcept n
 
 
 cdef inline bint replica_may_exceed_memory(const ReplicaState *replica) noexcept nogil:
-    # Whether the writes under way may take the store far beyond the limit. They often need much less, if they replace
-    # values or do nothing. So further writes wait for their outcome, and are not refused.
+    # Whether the writes under way may take the store far beyond its memory limit. They often need much less than their
+    # bounds, if they replace values or do nothing. So further writes wait for the outcome, and are not refused.
     cdef uint64_t more = replica.flight_memory + replica.open.growth.memory, most = replica.settings.memory_bytes_max
     return not replica_is_over_memory(replica) and replica.dbs.shared.memory + more > most + most // GROWN_SHARE
 
 
 cdef inline bint replica_overshoots(const ReplicaState *replica, uint64_t before, uint64_t after) noexcept nogil:
-    # Whether a request that changes the memory of the store like this takes it too far beyond the limit.
+    # Whether growing from `before` to `after` bytes takes the store too far beyond its memory limit.
     return after > replica_memory_allowed(replica, before)
 
 
@@ -441,13 +452,13 @@ cdef inline uint64_t replica_memory_allowed(const ReplicaState *replica, uint64_
 
 
 cdef bint replica_may_overshoot(ReplicaState *replica, const Client *c) noexcept nogil:
-    # Whether a write may do so, by a bound that is often far too high.
+    # Whether a write may take the store too far beyond its memory limit, by a pessimistic bound.
     return db_op_has(request_op(c), MULTIPLIES) and replica_bound_overshoots(replica, c)
 
 
 cdef bint replica_suits_copies(ReplicaState *replica, const Client *c) noexcept nogil:
-    # Whether a write may run on the copies only to have its keys counted. They refuse one that overshoots, though one
-    # that needs no more memory than it has bytes is otherwise taken.
+    # Whether a write may run on the copies merely so that eviction learns how many keys it adds. The copies refuse any
+    # write that overshoots the memory limit, while plain admission checks that only for those in MULTIPLIES.
     if not request_may_use_copies(c):
         return False
     return db_op_has(request_op(c), MULTIPLIES) or not replica_bound_overshoots(replica, c)
@@ -470,34 +481,35 @@ cdef bint replica_bound_overshoots(ReplicaState *replica, const Client *c) noexc
 
 
 cdef inline bint replica_is_too_costly(ReplicaState *replica, const Client *c) noexcept nogil:
-    # Whether the request may block the cell for too long. A retry in a session gets its first reply.
+    # Whether the request may block the cell for too long. A session's retry can't: it only repeats a reply.
     return not db_is_cheap(request_op(c)) and db_cost(&replica.dbs, request_op(c)) > COST_MAX and not (
         db_is_settled(&replica.dbs, request_op(c)))
 
 
 cdef uint64_t replica_reply_bound(ReplicaState *replica, const Client *c) noexcept nogil:
-    # Return an upper bound for the reply to the client's request, whatever is applied before.
+    # Return an upper bound for the size of the request's reply, whichever pending writes are applied first.
     cdef Growths growths
     replica_growths(replica, &growths)
     return db_reply_bound(&replica.dbs, request_op(c), &growths)
 
 
 cdef uint64_t replica_giving_bound(ReplicaState *replica, const Client *c, uint64_t *reply) noexcept nogil:
-    # The same for a write, as db_giving_bound.
+    # Return the work bound of a write that replies with a value, and set `reply` to the bound of that reply.
     cdef Growths growths
     replica_growths(replica, &growths)
     return db_giving_bound(&replica.dbs, request_op(c), &growths, reply)
 
 
 cdef uint64_t replica_work_bound(ReplicaState *replica, const Client *c) noexcept nogil:
-    # The same for a write with a short reply.
+    # Return an upper bound for the bytes that a write with a short reply may handle.
     cdef Batch *b = replica.open
     cdef const char *ops = b.body.data + b.body.start + VALUE_BYTES
     cdef Growths growths
     debug_expect(VALUE_BYTES + b.changes_at <= buf_size(&b.body), b"noted changes must be within the batch")
     if not IN_PLACE[db_op_code(request_op(c))]:
         return replica_reply_bound(replica, c)
-    while VALUE_BYTES + b.changes_at < buf_size(&b.body):   # only now, so that other writes pay nothing for it
+    # Update the batch's `changes` only on demand, so that other writes pay nothing for them.
+    while VALUE_BYTES + b.changes_at < buf_size(&b.body):
         db_changes_forget(&b.changes, ops + b.changes_at)
         b.changes_at += db_op_size(ops + b.changes_at)
     replica_growths(replica, &growths)
@@ -505,15 +517,15 @@ cdef uint64_t replica_work_bound(ReplicaState *replica, const Client *c) noexcep
 
 
 cdef inline void batch_leave_out(Batch *b, const Client *c) noexcept nogil:
-    # The client's write has its bound, but does not enter the batch now.
+    # Computing a write's bound has noted the write in the batch's `changes`. Clear them, as the write stays out.
     if IN_PLACE[db_op_code(request_op(c))]:
         db_changes_clear(&b.changes)
 
 
 cdef inline bint batch_lacks_space(const Batch *b, uint64_t bytes, uint64_t since) noexcept nogil:
-    # Whether this reply would exceed the limit for the replies of one batch. `since`: when its request began to wait,
-    # or 0. If it has waited longer than this batch, it may exceed the limit. Otherwise it could starve, while others
-    # with shorter replies always come first.
+    # Whether a reply of `bytes` would exceed the limit for the replies of one batch. `since` is when its request began
+    # to wait, or 0. A request that waited before this batch opened may exceed the limit, or those with shorter replies
+    # could starve it.
     if not b.reply_bytes or not bytes or b.reply_bytes + bytes <= BATCH_REPLIES_MAX:
         return False
     return b.reply_bytes > BATCH_REPLIES_MAX or not 0 < since < b.opened_us
@@ -530,7 +542,7 @@ cdef inline bint batch_reserve(Batch *b, uint64_t bytes, uint64_t since) noexcep
 
 # 5. Reads at the master.
 cdef inline bint admit_read(ReplicaState *replica, const Client *c) noexcept nogil:
-    # Whether a read can run at once. Otherwise it needs the copies.
+    # Whether a read can run at once. Otherwise it must run on the copies.
     if db_unlikely(CONTAINERS[db_op_code(request_op(c))]) and request_may_use_copies(c):
         if replica_may_outgrow(replica, c):
             return False
@@ -544,7 +556,7 @@ cdef bint admit_deferred_read(ReplicaState *replica, Client *c, Batch *b, int ki
     if c.hooked_reads == HOOKED_READS_MAX:
         return False
     if c.request.reply_bound and batch_lacks_space(b, c.request.reply_bound, c.request.waiting_since):
-        return False   # to compute the bound again may take long
+        return False   # judged by the last attempt's bound, which is costly to compute again
     bound = replica_reply_bound(replica, c) + request_size(c)
     if c.pending and c.hooked_bytes + bound > HOOKED_BYTES_MAX:
         return admit_overestimated(replica, c)
@@ -571,7 +583,7 @@ cdef bint replica_refuse(ReplicaState *replica, Client *c, const char *error) no
 
 
 cdef bint replica_wait(ReplicaState *replica, Client *c) noexcept nogil:
-    # Retry the request in the next turn, or refuse it at its deadline, whatever the disk or a majority does.
+    # Retry the request in the next turn, or refuse it at its deadline, even if the disk or the majority hangs.
     if replica_is_overdue(replica, c):
         return replica_refuse_overdue(replica, c)
     return request_park(replica, c, WAITS_TURN)
@@ -580,7 +592,7 @@ cdef bint replica_wait(ReplicaState *replica, Client *c) noexcept nogil:
 cdef bint replica_wait_for_room(ReplicaState *replica, Client *c) noexcept nogil:
     if replica_is_overdue(replica, c):
         return replica_refuse_overdue(replica, c)
-    if c.batch != replica.open:   # else it has had its share
+    if c.batch != replica.open:   # a client with a request in the open batch has had its share
         room_join(replica, c)
     return request_park(replica, c, WAITS_TURN)
 
@@ -603,7 +615,8 @@ cdef const char *replica_overdue_error(ReplicaState *replica, const Client *c) n
     if c.request.needs & NEEDS_LONG_STEP:
         return REPLY_ERR_NO_LONG_STEP
     if replica.is_stalled or replica.deadlines.outage_at or not log_serving(&replica.log):
-        return ERR_NOT_DONE[deadline_reason_for(replica, c)]   # moves and eviction need the log, too
+        # A stalled log is the first reason to name, since slot moves and eviction wait for the log, too.
+        return ERR_NOT_DONE[deadline_reason_for(replica, c)]
     if replica.clustering.is_alert:
         return REPLY_ERR_STILL_MOVING
     if replica_is_over_memory(replica) and not replica_is_memory_full(replica):
@@ -626,8 +639,9 @@ cdef bint replica_is_overdue(ReplicaState *replica, Client *c) noexcept nogil:
 
 
 cdef bint replica_wait_for_successor(ReplicaState *replica, Client *c) noexcept nogil:
-    # Retry the request after the pause for a hand-over, which the log bounds.
-    return connection_quiet(c) and replica_wait_for_master(replica, c)   # else its replies give it a turn
+    # Retry the request after the pause for a hand-over, whose length the log limits.
+    # A client with outstanding replies needs no parking, since these replies wake it.
+    return connection_quiet(c) and replica_wait_for_master(replica, c)
 
 
 cdef bint replica_wait_for_expiry(ReplicaState *replica, Client *c) noexcept nogil:
@@ -669,7 +683,7 @@ cdef void replica_evict(ReplicaState *replica) noexcept nogil:
             return
         replica_complain(replica, c, COMPLAINT_CROWDED)
         if not connection_hears(c):
-            client_drop_replies(c)   # it does not read even its last ones
+            client_drop_replies(c)   # the connection is closing, but the client does not read its last replies
             c.driver_bytes, c.is_crowded_out = 0, True
         replica_cut(replica, c)
 
@@ -708,7 +722,7 @@ cdef void replica_dismiss(ReplicaState *replica, bint is_on, bint keeps_subscrib
 
 
 cdef void replica_end_dismissed(ReplicaState *replica) noexcept nogil:
-    # Close the dismissed clients that wait or are idle. The others go when they have taken their replies.
+    # Close the dismissed clients that wait or are idle. The others follow once they have read their replies.
     cdef Client *c
     cdef uint32_t i
     for i in range(replica.clients.capacity if replica.is_dismissing else 0):

@@ -23,7 +23,7 @@ cdef inline size_t batch_hook_count(const Batch *b) noexcept nogil:
 
 
 cdef inline size_t batch_size(const Batch *b) noexcept nogil:
-    # Return about the size of its log entry.
+    # Return the approximate size of the batch's log entry.
     return buf_size(&b.body) + buf_size(&b.marks)
 
 
@@ -111,7 +111,7 @@ cdef inline void replica_note_growth(ReplicaState *replica, const Client *c) noe
 cdef void replica_note_any_growth(ReplicaState *replica, const Client *c) noexcept nogil:
     cdef Growths growths
     growths.count = 0
-    if db_op_has(request_op(c), LENGTHENS):   # their growth may depend on that of earlier writes
+    if db_op_has(request_op(c), LENGTHENS):   # such a write's growth may depend on that of earlier writes
         replica_growths(replica, &growths)
     db_growth_note(&replica.dbs, request_op(c), &replica.open.growth, &growths)
 
@@ -129,7 +129,7 @@ cdef void replica_account_flights(ReplicaState *replica) noexcept nogil:
 
 # Proposing.
 cdef bint replica_seal(ReplicaState *replica) noexcept nogil:
-    # Propose the open batch, if it is not empty and the window is not full.
+    # Propose the open batch if it has content and the window is not full; return whether it was proposed.
     cdef Batch *b = replica.open
     cdef ValueHead v
     cdef uint64_t size
@@ -141,7 +141,8 @@ cdef bint replica_seal(ReplicaState *replica) noexcept nogil:
     if not log_may_propose(&replica.log) or not (b.count or b.force or steps or log_wants_value(&replica.log)):
         return False
     if db_unlikely(log_applied(&replica.log) < replica.clock.lag_at):
-        return False   # a master that takes over a later write must have applied the bound
+        # Writes wait until the bound of the clock's lag is applied: a master that takes them over must know that bound.
+        return False
     flying = log_in_flight(&replica.log, &size)
     if flying and size + buf_size(&b.body) + steps > FLIGHT_BYTES_MAX:
         return False
@@ -151,7 +152,8 @@ cdef bint replica_seal(ReplicaState *replica) noexcept nogil:
     if replica.now < opens_at:
         replica.seal_at = opens_at
         return False
-    if (b.count or b.force) and log_full_for(&replica.log, batch_size(b), 0):   # it has filled up since then
+    # The disk may have filled up since the batch's writes were admitted.
+    if (b.count or b.force) and log_full_for(&replica.log, batch_size(b), 0):
         replica_fail_open(replica, DISK_FULL)
         return False
     if db_unlikely(replica.eviction.policy):
@@ -186,7 +188,8 @@ cdef bint replica_seal(ReplicaState *replica) noexcept nogil:
 
 
 cdef void replica_log_lag(ReplicaState *replica) noexcept nogil:
-    # Propose the bound that the epoch's entry lacks, once the cell has its level, as a new one soon has.
+    # Propose the bound of the clock's lag, once the cell has reached LEVEL_LAG. The epoch's entry lacks that bound if
+    # the epoch began at a lower level, as it does in a new cell.
     cdef Log *log = &replica.log
     cdef ValueHead v
     cdef Buf value
@@ -255,7 +258,7 @@ cdef void replica_epoch_value(void *self, uint64_t number, Buf *value) noexcept 
 
 # Applying.
 cdef void replica_deliver(void *self, uint64_t instance, const char *value, size_t size) noexcept nogil:
-    # Apply a chosen log entry. A batch of another epoch has no effect.
+    # Apply a chosen log entry. A batch of another epoch is skipped, and from LEVEL_PRIMARY_ORDER on ends the epoch.
     cdef ReplicaState *replica = <ReplicaState *>self
     cdef ValueHead v
     cdef Batch *b = replica.in_flight[instance % SLOTS]
@@ -266,7 +269,7 @@ cdef void replica_deliver(void *self, uint64_t instance, const char *value, size
     expect(instance == log_applied(&replica.log), b"only the log's current instance is applied")
     memcpy(&v, value, VALUE_BYTES)
     replica.dbs.level = max(log_level(&replica.log), value_level(value))
-    if instance <= replica.loaded:   # the snapshot has its effects
+    if instance <= replica.loaded:   # the loaded snapshot already has this entry's effects
         replica_note_applied(replica, instance, v.checksum)
         return
     if v.kind == EPOCH:
@@ -302,7 +305,7 @@ cdef void replica_deliver(void *self, uint64_t instance, const char *value, size
                 replica_lap_applied(replica, SUBJECT_OPERATIONS + db_op_code(value + at), &handled)
                 at += db_op_size(value + at)
             replica.dbs.publish = messages_publish
-    elif replica.dbs.level >= LEVEL_PRIMARY_ORDER:   # it may have displaced a batch, on which later ones rely
+    elif replica.dbs.level >= LEVEL_PRIMARY_ORDER:   # a no-op or stale batch may displace one that later batches need
         replica.dbs.shared.epoch += 1
     db_expire_fields(&replica.dbs)
     if b != NULL:
@@ -315,7 +318,7 @@ cdef void replica_deliver(void *self, uint64_t instance, const char *value, size
     if replica.comparing.questions:
         compare_answer(replica, instance)
     if replica.dbs.has_new_users:
-        replica.local.syncs = False   # the table may have another fsync policy
+        replica.local.syncs = False   # the settings stored with the users may have changed the fsync policy
         access_load(replica)
         pushes_note_users(replica)
         blocking_on_users(replica)
@@ -327,7 +330,8 @@ cdef void replica_deliver(void *self, uint64_t instance, const char *value, size
 
 
 cdef void replica_apply_at_witness(ReplicaState *replica, const char *op, const char *end) noexcept nogil:
-    # A witness needs only the users, the settings beside them, and the offset of the clock in its promises.
+    # A witness keeps no keys. It applies only the users, the settings stored with them, and the clock offset, which its
+    # promises need.
     cdef DbPrefetch ahead
     while op < end:
         if db_op_code(op) == OP_CLOCK or db_op_has(op, SETS_TABLE):
@@ -337,14 +341,15 @@ cdef void replica_apply_at_witness(ReplicaState *replica, const char *op, const 
 
 
 cdef inline void replica_lap_applied(ReplicaState *replica, uint32_t subject, uint64_t *handled) noexcept nogil:
-    # End the lap of an operation. `handled`: the store's count of work at the last lap that was timed.
+    # Charge the time since the last lap to this operation in the profile. `handled` holds the store's work counter as
+    # of the last lap that was timed.
     if log_wants_lap(&replica.log, replica.dbs.handled - handled[0]):
         log_lap(&replica.log, DOING_APPLY, subject, replica.dbs.handled - handled[0])
         handled[0] = replica.dbs.handled
 
 
 cdef bint replica_lap_part(void *replica, const char *part, uint64_t work) noexcept nogil:
-    # End the lap of a part of a transaction, which would otherwise count for its EXEC. Return whether it was timed.
+    # Charge the time of one command in a transaction to that command instead of EXEC. Return whether it was timed.
     cdef Log *log = &(<ReplicaState *>replica).log
     if not log_wants_lap(log, work):
         return False
@@ -364,12 +369,13 @@ cdef void replica_open_epoch(ReplicaState *replica, const char *value, size_t si
         db_count_versions(&replica.dbs)
     if size >= VALUE_BYTES + EPOCH_BYTES_LAGGING:
         memcpy(&lag_ms, value + VALUE_BYTES + EPOCH_BYTES_MAX, sizeof(lag_ms))
-    replica.dbs.shared.stamp += lag_ms > 0   # it is a write: a snapshot under way goes by the stamp
+    # Storing the lag is a write, so it needs a new stamp: a snapshot under way tells new data from old by the stamp.
+    replica.dbs.shared.stamp += lag_ms > 0
     db_store_lag(&replica.dbs, lag_ms)
     if replica.dbs.level < LEVEL_WATCHES:
         created_begin(&replica.dbs.shared.created, db_stamp(&replica.dbs.shared))
     else:
-        created_free(&replica.dbs.shared.created)   # what only a master knows
+        created_free(&replica.dbs.shared.created)   # forget the creations of watched keys, which only a master notes
     if size == VALUE_BYTES + EPOCH_BYTES_SERIAL:
         memcpy(&last, value + VALUE_BYTES + EPOCH_BYTES_LAGGING, sizeof(last))
     messages_open_epoch(replica, last)
@@ -399,7 +405,7 @@ cdef void replica_apply_with_hooks(ReplicaState *replica, const char *value, siz
         c = hook.client
         if hook.kind == WRITE_HOOK:
             expect(at < size, b"each write hook must have an operation")
-            c.round = 0   # no other master has come between the client's earlier reads and this entry
+            c.round = 0   # this entry proves that no other master came after the client's earlier reads
             output = client_begin_reply(c)
             before = buf_size(output) if output != NULL else 0
             if db_unlikely(c.marks) and output != NULL:
@@ -425,7 +431,7 @@ cdef void replica_apply_with_hooks(ReplicaState *replica, const char *value, siz
             hook.kind == LATE_READ_HOOK or db_op_has(b.extra.data + hook.offset, PUBLISHES)
         ):
             client_write_text(c, ERR_NOT_DONE[MASTER_CHANGED])   # another master may have newer values or messages
-        else:   # the same may hold for a late read, if the lease has ended
+        else:   # a late read's reply is held for a check of the lease, which may have ended
             replica_answer_read(
                 replica, c, hook.command, b.extra.data + hook.offset, hook.size, replica.time_ms,
                 hook.kind == LATE_READ_HOOK)
@@ -459,7 +465,7 @@ cdef inline const char *hook_error(
 
 
 cdef void replica_fail(ReplicaState *replica, Batch *b) noexcept nogil:
-    # Another entry was chosen for its instance, so these operations were definitely not applied.
+    # Fail a batch whose instance went to another entry, or whose epoch has ended: it was definitely not applied.
     cdef Hook *hooks = batch_hooks(b)
     cdef size_t i, size
     cdef const char *reply
@@ -486,7 +492,8 @@ cdef void replica_fail_open(ReplicaState *replica, int reason) noexcept nogil:
         hooks[i].client.pending -= 1
         if (hooks[i].kind == WRITE_HOOK or hooks[i].kind == SCRIPT_HOOK) and hooks[i].client.writes:
             hooks[i].client.writes -= 1
-        replica_let_go(replica, hooks[i].client)   # in place of an error, at which many clients give up
+        # A dismissed client is disconnected instead of getting an error, at which many clients give up.
+        replica_let_go(replica, hooks[i].client)
     for i in range(count):
         reply = hook_error(replica, b, &hooks[i], reason, &size)
         if reason == DISK_FULL and hooks[i].kind == READ_HOOK:
@@ -510,19 +517,21 @@ cdef void replica_read_despite_full_disk(
     if c.pending and last != NULL:
         batch_hook(last, LATE_READ_HOOK, c, hook.command, op, hook.size)
     elif db_reads_expired(&replica.dbs, op, replica_master_ms(replica)):
-        client_write_text(c, replica_disk_error(replica))   # its key has expired, and the log time can't advance
+        client_write_text(c, replica_disk_error(replica))   # the read's key has expired, and the log time can't advance
     else:
         replica_answer_read(replica, c, hook.command, op, hook.size, replica_shown_ms(replica), True)
 
 
 cdef inline bint batch_is_overdue(const ReplicaState *replica, const Batch *b, size_t index) noexcept nogil:
-    # The wait before the batch counts, too. But while the log advances, an outcome is nearer than an error.
+    # A request's wait for admission counts towards its timeout, but only while the log is stalled. Otherwise the
+    # outcome is near, and more useful than an error.
     cdef uint64_t since = (<const Waited *>b.waits.data)[index].since
     return replica.is_stalled and replica.now - since > replica.settings.write_timeout_us
 
 
 cdef void replica_time_out(ReplicaState *replica) noexcept nogil:
-    # No client waits much longer than write_timeout. A batch in flight can still be chosen; the open one is dropped.
+    # Answer the clients that have waited for write_timeout. A batch in flight can still be chosen afterwards; the open
+    # batch is dropped.
     cdef uint64_t limit = replica.settings.write_timeout_us, instance
     cdef Batch *b
     cdef size_t i
@@ -558,4 +567,4 @@ cdef void replica_time_out(ReplicaState *replica) noexcept nogil:
         replica_fail_open(replica, TIMED_OUT)
     scripts_release(replica)
     replica_end_dismissed(replica)
-    forward_time_out(replica, limit + limit // 8)   # later than the master, whose answer is more precise
+    forward_time_out(replica, limit + limit // 8)   # later than the master's timeout, whose error is more precise

@@ -1,11 +1,11 @@
 # Parses requests, and passes them through their stages, one after the other on each connection.
 #
 # The stages are, in order: rights, CLIENT PAUSE, blocking try, level, stop or hand-over, cluster, and then route, read,
-# script or write. Each one goes on, ends the request, or parks it with a reason. A parked request begins again at the
-# first.
+# script or write. Each stage passes the request on, ends it, or parks it with a reason. A parked request begins again
+# at the first stage.
 #
-# A request is answered at once only if no earlier one is outstanding. Otherwise its reply is a hook in the batch of the
-# outstanding ones.
+# A request is answered at once only if no earlier one of its connection is outstanding. Otherwise its reply is
+# deferred: it becomes a hook, which runs when the batch of the outstanding requests is applied.
 
 cdef enum:
     LONG_REPLY_BYTES = 16 << 10
@@ -14,7 +14,7 @@ cdef const char *ERR_NOT_HERE = b"-ERR this command is not forwarded\r\n"
 
 
 cdef void replica_run(ReplicaState *replica, Client *c) noexcept nogil:
-    # Execute a client's requests until all are done, one has to wait, or it is the turn of others.
+    # Execute a client's requests until all are done, one has to wait, or the turn's work budget is spent.
     cdef DbPrefetch ahead
     cdef size_t replied
     cdef uint64_t work
@@ -29,12 +29,14 @@ cdef void replica_run(ReplicaState *replica, Client *c) noexcept nogil:
     if connection_turn(c):
         client_touch(replica, c)
     while c.connection == CONNECTION_OPEN:
-        if replica_is_busy(replica) and c.waiter == NULL:   # a waiter must keep its place
+        # A blocked client (BLPOP and the like) never yields, or it would lose its place in the line for a key.
+        if replica_is_busy(replica) and c.waiter == NULL:
             connection_busy(c)
             replica_queue(replica, c)
             break
         if db_unlikely(client_unread_bytes(c) > LONG_REPLY_BYTES):
-            if client_unread_bytes(c) > OUTPUT_BYTES_MAX and c.waiter == NULL:   # a waiter holds up its lines
+            # Unread replies stop a client, unless it is blocked: that would hold up the line for its keys.
+            if client_unread_bytes(c) > OUTPUT_BYTES_MAX and c.waiter == NULL:
                 connection_untaken(c)
                 break
             if buf_size(&c.output) > <size_t>LONG_REPLY_BYTES * c.replies:
@@ -50,7 +52,7 @@ cdef void replica_run(ReplicaState *replica, Client *c) noexcept nogil:
         if not request_execute(replica, c):
             if fresh:
                 c.request.stuck_at = replica.now
-            if fresh or request_looks_up(c):   # parsing it, or looking up its keys, was work, too
+            if fresh or request_looks_up(c):   # a request that must wait has still cost parsing or lookups
                 replica_charge_request(replica, c, 0)
             log_lap(&replica.log, request_activity(c), c.request.command, 0)
             connection_stuck(c)
@@ -78,12 +80,12 @@ cdef inline Activity request_activity(const Client *c) noexcept nogil:
 
 
 cdef inline bint request_looks_up(const Client *c) noexcept nogil:
-    # Whether a try of the request may have looked up its keys.
+    # Whether an attempt to execute the request may have looked up its keys.
     return c.request.needs & NEEDS_OUTCOME != 0 if db_unlikely(c.request.needs) else c.request.kind == RESP_READ
 
 
 cdef inline uint64_t replica_scanned_bytes(ReplicaState *replica, Client *c) noexcept nogil:
-    # Return the work for values that a read did not reply with.
+    # Return the work for the values that a read has scanned without returning them.
     if not request_looks_up(c) or not db_takes_long(request_op(c)):
         return 0
     return db_read_work(&replica.dbs, request_op(c))
@@ -92,24 +94,25 @@ cdef inline uint64_t replica_scanned_bytes(ReplicaState *replica, Client *c) noe
 cdef inline uint64_t replica_charge_request(ReplicaState *replica, Client *c, size_t replied) noexcept nogil:
     cdef uint64_t work = WORK_REQUEST + <uint64_t>WORK_ARGUMENT * c.parser.argc + replied
     cdef bint is_copied = c.request.kind == RESP_WRITE and not c.request.needs
-    work += u64_max(c.request.consume, request_size(c) if is_copied else 0)   # RESTORE may unpack more than came
+    # A write's operation may be longer than its request, since RESTORE unpacks its payload.
+    work += u64_max(c.request.consume, request_size(c) if is_copied else 0)
     debug_expect(c.request.consume <= buf_size(&c.input), b"a charged request must be within the input")
     if db_unlikely(c.request.needs & NEEDS_LONG_STEP):
-        work += WORK_HEAVY   # so that it is timed
+        work += WORK_HEAVY   # the latency statistics always time heavy work
     replica_charge(replica, work)
     replica.heaviest = u64_max(replica.heaviest, work)
     return work
 
 
 cdef void client_expect_replies(Client *c) noexcept nogil:
-    # Make room for the rest of a pipeline of long replies. A buffer that doubles would copy each of them again.
+    # Reserve output space for the rest of a pipeline with long replies: a buffer that doubles would copy them again.
     cdef uint64_t size = buf_size(&c.output), left = buf_size(&c.input)
     if size < OUTPUT_BYTES_MAX and c.pipeline_bytes > left:
         buf_reserve(&c.output, u64_min(size * left // (c.pipeline_bytes - left), OUTPUT_BYTES_MAX - size))
 
 
 cdef inline void replica_end_input(ReplicaState *replica, Client *c) noexcept nogil:
-    # Read nothing more. The connection ends when all earlier requests are answered.
+    # Read no more requests. The connection ends when all earlier ones are answered.
     debug_expect(connection_ends(c), b"only an ending connection drops its input")
     buf_leave(&c.input)
     resp_forget(&c.parser)
@@ -144,7 +147,7 @@ cdef bint replica_parse(ReplicaState *replica, Client *c) noexcept nogil:
     if status == RESP_TOO_LARGE:
         c.request.command = 0
         admit_request(replica, c, True)
-        if c.packs and transaction_was_skipped(c):   # like any EXEC, it ends the watches
+        if c.packs and transaction_was_skipped(c):   # even an oversized EXEC ends the watches
             c.request.kind = RESP_UNWATCH
     elif c.packs and (transaction_unpack(replica, c, data) or echo_take(c, data)):
         request_note_needs(replica, c)
@@ -186,8 +189,8 @@ cdef void request_charge_refused(ReplicaState *replica, const Client *c) noexcep
 
 
 cdef bint replica_take_other(ReplicaState *replica, Client *c) noexcept nogil:
-    # Take a request that is about a transaction, comes after MULTI, may be of a later level, or needs a right. Return
-    # False if it is rejected.
+    # Take a request off the fast path: one that controls a transaction, follows MULTI, may need a higher level, or
+    # needs a check of rights. Return False if it is rejected.
     cdef bint taken = True
     debug_expect(c.request.data.start == 0, b"a request's operation must be at the start of its buffer")
     if c.request.kind == RESP_NEWER:
@@ -196,7 +199,7 @@ cdef bint replica_take_other(ReplicaState *replica, Client *c) noexcept nogil:
     if c.is_guarded and not access_admit(replica, c):
         return False
     if admit_request(replica, c, False) and (c.request.kind > RESP_ALIEN or c.transaction != TRANSACTION_OUTSIDE):
-        if c.request.kind == RESP_WRITE:   # its operation may be much longer than the request
+        if c.request.kind == RESP_WRITE:   # a write's operation may be much longer than its request
             replica_charge(replica, request_size(c))
         taken = transaction_take(replica, c)
     request_note_needs(replica, c)
@@ -215,7 +218,7 @@ cdef inline void request_note_needs(ReplicaState *replica, Client *c) noexcept n
     if blocking_may_block(request_op(c)):
         c.request.needs |= NEEDS_TRIES
     if db_op_code(request_op(c)) == OP_SESSION and not db_repeatable(request_op(c)):
-        c.request.needs |= NEEDS_COPIES   # its reply is logged
+        c.request.needs |= NEEDS_COPIES   # replicas would compute different replies, so the master logs its own
 
 
 cdef inline bint client_is_invalid(const Client *c) noexcept nogil:
@@ -227,17 +230,18 @@ cdef inline bint client_is_invalid(const Client *c) noexcept nogil:
 cdef inline bint request_execute(ReplicaState *replica, Client *c) noexcept nogil:
     debug_expect(c.request.kind != RESP_NOTHING, b"a request must be parsed before it is executed")
     c.request.waits = WAITS_REPLIES
-    if db_unlikely(c.is_unchecked | replica.postponing.mode) and c.waiter == NULL:   # a waiter does it before each try
+    # A blocked client gets these two checks before each of its tries instead.
+    if db_unlikely(c.is_unchecked | replica.postponing.mode) and c.waiter == NULL:
         if c.is_unchecked:
             access_check_again(replica, c)
         if replica.postponing.mode and client_pause_takes(replica, c):
             return False
     if c.request.kind <= RESP_WRITE and not c.request.needs:
-        return request_begin(replica, c)   # the short way of SET and GET
+        return request_begin(replica, c)   # the fast path, as for SET and GET
     if c.request.kind > RESP_WRITE and c.request.kind != RESP_WATCH:
         return request_execute_without_data(replica, c)
     if c.request.needs & NEEDS_TRIES:
-        return blocking_execute(replica, c)   # each try is submitted
+        return blocking_execute(replica, c)   # it calls request_submit for each try
     if c.request.needs & NEEDS_OUTCOME:
         return transaction_exec_for_outcome(replica, c)
     return request_submit(replica, c)
@@ -261,12 +265,12 @@ cdef bint request_execute_without_data(ReplicaState *replica, Client *c) noexcep
 
 
 cdef bint request_submit(ReplicaState *replica, Client *c) noexcept nogil:
-    # Each try checks the level again, since the master may change meanwhile.
+    # Check the request's level, and begin the request. Each attempt checks again, since the master may have changed.
     cdef LevelVerdict verdict = LEVEL_PASSED_ON
     debug_expect(c.request.kind <= RESP_WRITE or c.request.kind == RESP_WATCH, b"only requests on data are submitted")
     if c.request.needs & NEEDS_LEVEL:
         if db_op_level(request_op(c)) <= log_level_served(&replica.log):
-            c.request.needs &= ~NEEDS_LEVEL   # a level that is reached stays
+            c.request.needs &= ~NEEDS_LEVEL   # a cell's level never falls
         else:
             verdict = admit_level(replica, c, db_op_level(request_op(c)))
     if verdict != LEVEL_PASSED_ON:
@@ -278,7 +282,8 @@ cdef inline bint request_begin(ReplicaState *replica, Client *c) noexcept nogil:
     if not request_dispatch(replica, c):
         return False
     if c.request.kind == RESP_WRITE or c.request.needs & NEEDS_COPIES:
-        c.writes += not connection_quiet(c)   # a write that has its reply at once was refused, or has only read
+        # A write that is answered at once was refused or has only read, so it does not count as having an effect.
+        c.writes += not connection_quiet(c)
     elif db_unlikely(db_op_has(request_op(c), PUBLISHES)):
         c.writes += 1
     return True
@@ -323,20 +328,22 @@ cdef inline bint request_dispatch(ReplicaState *replica, Client *c) noexcept nog
 
 
 cdef inline bint request_takes_marked(ReplicaState *replica, Client *c) noexcept nogil:
-    # A marked stream belongs to one mastership. It ends in place of an error: its origin will ask the next master.
+    # Whether to execute a request of a marked forwarding stream (marks.pyx). Such a stream belongs to one mastership.
+    # After that, close it instead of replying with an error, so that the follower asks the next master.
     cdef bint is_current = replica.opened <= c.stream.number
     debug_expect(c.peer != replica.settings.log.replica, b"a stream of a replica to itself must not be marked")
     if not replica.stopping and ((replica_serving(replica) and is_current) or log_opening(&replica.log)):
         return True
-    if connection_quiet(c):   # else its replies give it a turn
-        c.stream.is_refused = c.sending != SENDING_HELD   # such replies are dropped
+    if connection_quiet(c):   # otherwise its outstanding replies wake the client later
+        # A close drops held replies. Then the follower must not conclude that its unanswered requests never began.
+        c.stream.is_refused = c.sending != SENDING_HELD
         replica_close(replica, c, MASTER_CHANGED)
     return False
 
 
 cdef bint transaction_exec_for_outcome(ReplicaState *replica, Client *c) noexcept nogil:
-    # Execute a transaction, and return False until its outcome is known. Its late notes depend on that, or the database
-    # of the next request does.
+    # Execute a transaction, and return False until its outcome is known. The outcome decides whether the driver runs
+    # the transaction's other commands (its late notes), and which database the next request uses.
     cdef bint sent = True
     cdef int what
     if connection_depart(c):
@@ -344,7 +351,7 @@ cdef bint transaction_exec_for_outcome(ReplicaState *replica, Client *c) noexcep
         sent = request_submit(replica, c)
         replica_charge(replica, request_size(c) if sent else 0)
     if c.queue.is_withheld and c.sending == SENDING_HELD:
-        return False   # its tests may have seen stale data; the lease check gives it a turn
+        return False   # the WATCH tests may have seen stale data; the lease check wakes the client
     what = connection_follow(c)
     if what & DO_SELECT:
         c.database = c.queue.next
@@ -389,13 +396,14 @@ cdef void replica_answer_call(
             replica_flush_pushes(replica, c)
     if close:
         connection_finish(c)
-        buf_rest(&c.input, IDLE_BYTES)   # or the end would return its pages, which the next connection needs again
+        # Without this, the close would return the buffer's pages to the system, though the next connection needs them.
+        buf_rest(&c.input, IDLE_BYTES)
     client_touch(replica, c)
     replica_queue(replica, c)
 
 
 cdef void replica_resume_exec(ReplicaState *replica, Client *c) noexcept nogil:
-    # The driver has replaced its notes by replies, so the transaction becomes the client's request.
+    # Go on with EXEC, now that the driver has answered those queued commands that are not about data.
     cdef const char *error = transaction_refusal(c, 0, buf_size(&c.queue.op), 0)
     debug_expect(c.transaction == TRANSACTION_QUEUEING, b"only an open transaction has notes")
     c.queue.has_notes, c.request.kind = False, RESP_EXEC

@@ -84,7 +84,9 @@ class Arrival:
                 frame = frame_decode(seed, link.input, at, n)
                 if frame.sender != id or not self._is_valid(frame):
                     return False
-                if not channel and frame.type in (F.ACCEPT, F.HEARTBEAT):  # now: a deferred frame may outlast its link
+                # Note the peer's reign on arrival: a deferred frame may be handled after its connection has been
+                # replaced.
+                if not channel and frame.type in (F.ACCEPT, F.HEARTBEAT):
                     self.peers[id].reign = max(self.peers[id].reign, frame.number)
                 if not self._is_stale(frame):
                     whole = bytes(link.input[at : at + n])
@@ -97,7 +99,7 @@ class Arrival:
         return True
 
     def resume(self) -> None:
-        """Start a new turn's budget, and handle deferred frames until it is spent, or one read of catch-up is done."""
+        """Reset the turn's work budget, and handle deferred frames until it is spent or they exceed `fetch_bytes`."""
         pending = self.pending
         pending.work_before, taken = pending.work, 0
         while pending.is_ready() and not pending.is_busy() and taken < self.settings.fetch_bytes:
@@ -138,7 +140,7 @@ class Arrival:
         return number >> 24 <= (known >> 24) + ROUNDS_AHEAD_MAX
 
     def _is_stale(self, frame: Frame) -> bool:
-        """Return whether to drop a reply: its sender is no voter, or the request is from before a reboot."""
+        """Return whether to drop a reply: its sender is no voter, or it answers a request from before our reboot."""
         type = frame.type
         if type in F.OF_RECEIVER and not self.members.note_reply(frame.sender, frame):
             self.dropped[DROP_REPLACED] += 1
@@ -203,7 +205,7 @@ class Arrival:
         of_master = type == F.ACCEPT or type == F.HEARTBEAT
         is_request = of_master or type == F.PROPOSE or type == F.ENLIST
         if is_request and (m.reign.state or m.coordinator.state or m.election.state):
-            self.events.raise_event(M.M_FOLLOWED)  # which may end a mastership or a candidacy
+            self.events.raise_event(M.M_FOLLOWED)  # the frame may have ended this replica's mastership or candidacy
         self.events.apply_chosen()
         if type == F.HEARTBEAT:
             self.divergence.compare(id, frame)
@@ -223,7 +225,10 @@ class Arrival:
             self.catchup.at = self.clock.now
 
     def _on_arriving(self, id: int, data: bytearray, at: int, new: int) -> None:
-        """Take the `new` bytes of a long frame for a sign of life, as of the time up to which its bytes have paid."""
+        """Count the `new` bytes of a long, incomplete frame as a sign of life from its sender.
+
+        Each byte earns a fixed time (ARRIVING_US), so a frame that arrives too slowly stops counting.
+        """
         peer, s, now = self.peers[id], self.settings, self.clock.now
         is_first = len(data) - at < new + F.HEADER_BYTES
         peer.paid_until = now if is_first else min(now, peer.paid_until + new * ARRIVING_US // s.long_frame_bytes)
@@ -234,11 +239,12 @@ class Arrival:
         if data[at + 13] == F.ACCEPT and Questions.owner(number) == id:
             self.events.raise_event(M.M_ARRIVING, number=number, wait=until - now)
         elif data[at + 13] == F.ENTRY and c.state == M.COORDINATOR_PREPARING:
-            if number != c.number:  # an answer to an earlier attempt holds up the one to this attempt
+            if number != c.number:  # an ENTRY for an earlier attempt delays the peer's answer to this one
                 self.events.raise_event(M.M_PROGRESS, source=id, yes=True)
-            if not c.votes:  # its own promise comes first: until that is durable, nobody may see the number
+            if not c.votes:  # the candidate must not show its number before its own promise is durable
                 return
-            # The others must wait, too. A plain PROPOSE would make them send their entries again.
+            # A flagged PROPOSE tells the other acceptors to keep waiting. A plain one would make them send their
+            # entries again.
             frame = self.members.frame(F.PROPOSE, number=c.number, flags=1)
             for other in self.members.ids:
                 if self.members.is_reached(other, 0):
@@ -266,7 +272,7 @@ class Arrival:
 
     def _on_learn(self, frame: Frame, data: bytes) -> None:
         peer = self.peers[frame.sender]
-        self.catchup.at = self.clock.now  # also for a known entry: others follow it
+        self.catchup.at = self.clock.now  # even a known entry shows progress, since new ones follow it
         peer.fetch_sent = True
         if self.space.drops(frame):
             return
@@ -277,8 +283,9 @@ class Arrival:
         self.events.apply_chosen()
 
     def _on_nack(self, frame: Frame) -> None:
-        # A follower that reports a gap usually lacks the entries after it as well. Each further NACK would make the
-        # queue of a slow link longer, so wait until these have arrived, and most of the entries sent before have left.
+        # Resend the entries from the gap on, since a follower that reports a gap usually lacks the later ones as well.
+        # Resending for each NACK would swamp a slow link. So ignore NACKs until the resent entries have arrived and the
+        # link's queue is short.
         peer, now = self.peers[frame.sender], self.clock.now
         waits = self.progress.awaits_resent(frame.sender) or len(peer.links[0].output) > CHANNEL_RESERVE
         if waits and frame.instance <= self.machines.reign.proposed:

@@ -15,7 +15,7 @@ from ...spec.formats import HEADER_BYTES, PROMISED
 from ...spec.limits import DISK_BYTES_HIGH, GROUP_ALIGN, SEAL_US, SECTOR_BYTES, SEGMENT_BYTES, SLOW_KEPT_US, SYNC_US_MAX
 from .settings import LogSettings
 
-STALL_US_MIN = 1_000_000  # the disk is stalled if a write takes longer than this, and than STALL_LEASES
+STALL_US_MIN = 1_000_000  # a write is stalled once it has taken longer than both this and STALL_LEASES leases
 STALL_LEASES = 4
 
 
@@ -23,53 +23,55 @@ STALL_LEASES = 4
 class LogDisk:
     """The write groups of a log. Positions are in bytes from its very first group."""
 
-    seed: int  # of checksums: the cell's id
+    seed: int  # the seed of all checksums: the cell's id
     replica: int
     incarnation: int  # 0: the replica is non-voting
     align: int = GROUP_ALIGN  # groups end at multiples of this
     segment: int = SEGMENT_BYTES  # bytes of the log in each file
     stall_us: int = STALL_US_MIN  # a longer write means that the disk is stalled
-    starts: list[int] = field(default_factory=list)  # position of the first group of each file
+    # Positions at which the log may begin: the first group of each file, and each group of `cut`.
+    starts: list[int] = field(default_factory=list)
     first: int = 0  # position of the first group after compaction
     base: int = 0  # position of the open group
-    frames: list[bytes] = field(default_factory=list)  # of the open group
-    size: int = 0  # bytes of these frames
+    frames: list[bytes] = field(default_factory=list)  # the frames of the open group
+    size: int = 0  # total bytes of `frames`
     group: int = 1  # index of the open group
     durable_group: int = 0  # all groups up to this index are durable
     durable_position: int = 0  # all bytes up to here are durable
     last_durable: int = 0  # start of the last durable group: no later group proves that it was durable
-    sealed: int = 0  # end of the last seal
+    sealed: int = 0  # where the last seal ends (see `seal`); 0 after any further frame
     writing: int = 0  # index of the group being written; 0: none
-    writing_end: int = 0  # position at which that group ends
+    writing_end: int = 0  # position at which the group being written ends
     writing_since: int = 0  # when the last group was handed to the disk
     sync_us: int = 0  # how long a group takes to become durable, smoothed
-    replaced: int = 0  # first record that one in the open group replaces; 0: none
-    replacing: int = 0  # first record that one in the group being written replaces; 0: none
+    replaced: int = 0  # position of the first record that the open group supersedes; 0: none
+    replacing: int = 0  # position of the first record that the group being written supersedes; 0: none
     sync: bool = False  # the open group has a promise, which is synced under any policy
     chosen: int = 0  # the commit index in the header of the previous group
     limit: int = 0  # frames that can be refused may extend the log up to here; 0: there is no limit
     end: int = 0  # with a limit: end of the last file; 0: unknown
     out_of_space: bool = False  # the next entry did not fit
-    is_held: bool = False  # no group leaves until the directory has recorded a level (levels.py)
+    is_held: bool = False  # no group is written until the data directory has recorded a level (levels.py)
     was_nonvoting: bool = False  # the replica wrote one of the replayed groups while it was non-voting
-    slow_us: int = 0  # the longest of the last writes; each further sync halves it
-    awaits_policy: bool = False  # no group leaves until the driver follows a new fsync policy
+    slow_us: int = 0  # the longest recent write time; each further sync halves it
+    awaits_policy: bool = False  # no group is written until the driver has adopted a new fsync policy
     is_relaxed: bool = False  # the driver syncs only the groups that ask for it
     is_syncing: bool = False  # the driver syncs the group being written
     slow_at: int = 0  # when `slow_us` was last set
     promise_us: int = 0  # how long a promise takes to become durable
-    excused_until: int = 0  # a master stays despite this write until then, since the other disks are slow, too
-    space: tuple[int, int] = (0, 0)  # `limit` and `end` as the free space has them, while `is_unlinked` overrides them
+    excused_until: int = 0  # until then a slow write does not depose a master: the other disks are slow, too
+    space: tuple[int, int] = (0, 0)  # `limit` and `end` by free space alone; `is_unlinked` overrides them
     is_unlinked: bool = False  # the open file is lost, and no other can be made
-    skips_to: int = 0  # the group after the open one begins here, if that is later
-    long_us: int = 0  # that the group being written may take besides, for its length
-    huge_bytes: int = 0  # of the last frame above DISK_BYTES_HIGH
-    huge_group: int = 0  # the group with that frame
+    skips_to: int = 0  # if above `base`: where the group after the open one begins (see `skip`)
+    long_us: int = 0  # extra time that the group being written may take because of its length
+    huge_bytes: int = 0  # length of the last frame longer than DISK_BYTES_HIGH
+    huge_group: int = 0  # index of the group that holds the frame of `huge_bytes`
 
     def note_limit(self, position: int, end: int) -> None:
         """See `interfaces.LogInterface.limit_log`."""
         self.space, self.out_of_space = (position, end), False
-        self.limit, self.end = (1, 0) if self.is_unlinked else self.space  # elections go on, so that reads do
+        # While the file is lost, `end` is 0 so that promises are still written: elections go on, and with them reads.
+        self.limit, self.end = (1, 0) if self.is_unlinked else self.space
 
     def note_unlinked(self, is_unlinked: bool) -> None:
         """See `interfaces.LogInterface.note_unlinked`."""
@@ -77,7 +79,10 @@ class LogDisk:
         self.note_limit(*self.space)
 
     def skip(self, position: int, promised: int) -> None:
-        """Go on in the file after that position's. The open group's frames have their places, so the gap follows it."""
+        """Continue the log in the file after the one that holds `position`.
+
+        The open group's frames already have their positions, so the gap comes after that group.
+        """
         following = (position // self.segment + 1) * self.segment
         if following > max(self.base, self.skips_to):
             self.skips_to = following
@@ -88,18 +93,18 @@ class LogDisk:
             self.starts.append(self.base)
 
     def start(self, position: int) -> int:
-        """Return the last of `starts` that is not after the position, and whose group is durable."""
+        """Return the last of `starts` that is not after `position` and whose group is durable, or else `first`."""
         durable = (start for start in self.starts if start < self.durable_position)
         return max((start for start in durable if start <= position), default=self.first)
 
     def cut(self, promised: int) -> None:
-        """Make the open group one of `starts`."""
+        """Add the open group to `starts`, so that compaction can make the log begin there."""
         if not self.is_full(0):
             self.starts.append(self.base)
             self.append_promise(promised)
 
     def compact(self, position: int) -> None:
-        """Note that the groups before this start are gone."""
+        """Note that the groups before `position`, which is one of `starts`, are gone."""
         self.first, self.starts = position, [start for start in self.starts if start >= position]
 
     def append(self, frame: bytes) -> int:
@@ -119,7 +124,7 @@ class LogDisk:
         self.append(frame_encode(self.seed, PROMISED, self.replica, self.incarnation, number))
 
     def replace(self, position: int) -> None:
-        """Note that the frame appended last replaces the record at that position, once it is durable."""
+        """Note that the frame appended last supersedes the record at `position`, once that frame is durable."""
         self.replaced = min(self.replaced or position, position)
 
     def frontier(self) -> int:
@@ -131,29 +136,38 @@ class LogDisk:
         return self.base + self.size - self.durable_position
 
     def is_late(self) -> bool:
-        """Return whether the disk falls behind."""
+        """Return whether so many bytes wait for the disk that new writes must wait."""
         return self.backlog() > DISK_BYTES_HIGH
 
     def is_overrun(self) -> bool:
-        """Return whether the disk is so far behind that entries are dropped. One huge entry does not make it so."""
+        """Return whether the disk is so far behind that arriving entries are dropped.
+
+        The last huge entry does not count towards that backlog.
+        """
         return self.backlog() > 2 * DISK_BYTES_HIGH + (self.huge_bytes if self.huge_group > self.durable_group else 0)
 
     def is_busy(self) -> bool:
-        """Return whether the open group has to wait."""
+        """Return whether the open group must wait before it goes to the disk."""
         return self.writing > 0 or self.is_held or self.awaits_policy
 
     def await_policy(self, awaits: bool, now: int) -> None:
         if awaits and not self.is_busy():
-            self.writing_since = now  # a stall counts from here
+            self.writing_since = now  # a wait for the policy counts as a stall from now on
         self.awaits_policy = awaits
 
     def excuse(self, sent: int, now: int) -> None:
-        """Note that an entry has found its majority, and how long it has waited for that during this write."""
+        """Excuse the current write in proportion to how long a chosen entry waited for its majority meanwhile.
+
+        A long wait shows that the other disks are slow, too, so a change of master would not help.
+        """
         waited_us = max(0, now - max(sent, self.writing_since))
         self.excused_until = max(self.excused_until, self.writing_since + min(4 * waited_us, 2 * SYNC_US_MAX))
 
     def is_stalled(self, now: int) -> bool:
-        """Return whether a write hangs without an error. On a disk that is merely slow, it does not."""
+        """Return whether a write hangs without an error.
+
+        The threshold rises with recent write times, so a disk that is merely slow does not count as stalled.
+        """
         return self.is_busy() and now > self.writing_since + self.long_us + max(self.stall_us, 2 * self.slow_us)
 
     def overhead(self) -> int:
@@ -169,7 +183,10 @@ class LogDisk:
         return 0 < self.limit < self._end_with(size)
 
     def is_exhausted(self, size: int) -> bool:
-        """Return whether it would exceed even the reserve for frames that can't be refused."""
+        """Return whether a frame with `size` bytes of payload would exceed even the reserve beyond the limit.
+
+        That reserve is for frames that can't be refused.
+        """
         return self.limit > 0 and 0 < self.end < self._end_with(size)
 
     def free_bytes(self) -> int:
@@ -201,7 +218,7 @@ class LogDisk:
         self.sync = False
 
     def drain(self, promised: int, chosen: int) -> DiskWrite | None:
-        """Close the open group and return it, unless it is empty or another one is being written.
+        """Close the open group and return it, unless it is empty or must wait (`is_busy`).
 
         A log that can't grow records the commit index at once, since there may be no later group to do it. Otherwise a
         restart would propose the same entries again, and need the same space once more.
@@ -236,7 +253,10 @@ class LogDisk:
         return True
 
     def measure(self, now: int) -> None:
-        """Update the estimates with the write that has just ended. One without a sync says nothing about syncs."""
+        """Update the estimates of write times with the write that has just ended.
+
+        A write without a sync says nothing about the time of syncs.
+        """
         took = now - self.writing_since
         if self.is_syncing or took > self.slow_us or now > self.slow_at + SLOW_KEPT_US:
             self.slow_us, self.slow_at = min(max(took, self.slow_us // 2), SYNC_US_MAX), now

@@ -34,8 +34,9 @@ from .sub_leases import SubLeases
 
 _SERIAL = packing(SerialRecord)
 STEPS_OF = {message: tuple(M.STEPS[index] for index in taken_by) for message, taken_by in M.TAKEN_BY.items()}
-FRAME_OF = {getattr(M, f"M_{FRAMES[type]}"): type for type in sorted(OF_MACHINES)}  # they have the same names
-# Rows that need more from the host than their actions.
+# A message and its frame have the same name.
+FRAME_OF = {getattr(M, f"M_{FRAMES[type]}"): type for type in sorted(OF_MACHINES)}
+# Rows whose effects go beyond their actions; `_note_row` carries these out.
 NOTED = {
     M.ROW_ELECTION_SUSPECT, M.ROW_COORDINATOR_STAND, M.ROW_COORDINATOR_PROMISED, M.ROW_COORDINATOR_ELECTED,
     M.ROW_REIGN_BEGIN, M.ROW_MEMBERSHIP_RESUME, M.ROW_HOLDER_TAKE,
@@ -47,8 +48,8 @@ class Step(NamedTuple):
 
     now: int
     row: int
-    type: int  # of the event
-    before: tuple[int, ...]  # all variables
+    type: int  # the event's type
+    before: tuple[int, ...]  # all variables of the machines before the step
     after: tuple[int, ...]
 
 
@@ -57,7 +58,7 @@ class EventSource(NamedTuple):
 
     data: bytes
     value: bytes
-    wall: int  # clock (ms) that came with a promise
+    wall: int  # the sender's wall clock in ms, if the event is a promise
 
 
 NOTHING = EventSource(b"", b"", 0)
@@ -67,11 +68,11 @@ class Held(NamedTuple):
     """A message that waits until a write group is durable."""
 
     group: int
-    to: int  # a replica, a set of replicas, or this replica for its machines
+    to: int  # the receiver: a peer, a set of replicas, or this replica's own machines
     message: M.Message
 
     def covers(self, earlier: Held, durable: int) -> bool:
-        """Return whether this is an ACK that makes an earlier one needless, once that group is durable."""
+        """Return whether this is an ACK that supersedes `earlier`, once the groups up to `durable` are durable."""
         m, before = self.message, earlier.message
         return (
             m.type == before.type == M.M_ACK and m.number == before.number and self.to == earlier.to
@@ -101,12 +102,14 @@ class Events:
     is_started: bool = False  # the replay is over, and the clock is set
     served: bool = False  # whether this replica is master, as last reported to the layer above
     lease_to_store: int = 0  # a lease duration (us) that must become durable before it is granted; 0: none
-    noop_wanted: bool = False  # a follower needs an entry of this master to start accepting: propose any
-    announces_run: bool = field(default=False, kw_only=True)  # the request of its long step has run
-    has_heard_run: bool = field(default=False, kw_only=True)  # the last BUSY of another master said so
-    nack_at: int = 0  # until then it sends no further NACK for `nack_instance`
+    noop_wanted: bool = False  # a follower needs an entry of this master to start accepting; any will do
+    # Whether the request of this master's long step has run; its BUSY frames say so.
+    announces_run: bool = field(default=False, kw_only=True)
+    # Whether another master's last BUSY said that the request of its long step has run.
+    has_heard_run: bool = field(default=False, kw_only=True)
+    nack_at: int = 0  # until then this replica sends no further NACK for `nack_instance`
     nack_instance: int = 0
-    transitions: deque[Step] | None = None  # None: they are not recorded
+    transitions: deque[Step] | None = None  # the recorded steps; None: tracing is off
 
     def is_serving(self) -> bool:
         """Return whether this replica is the master, and takes requests."""
@@ -114,7 +117,7 @@ class Events:
         return self.machines.reign.state == M.REIGN_SERVING and levels.current >= levels.lowest
 
     def is_opening(self) -> bool:
-        """Return whether this replica was elected, and is taking over or raising an old cell."""
+        """Return whether this replica was elected, but still takes over or raises an old cell's level."""
         m = self.machines
         is_leading = m.reign.state != M.REIGN_IDLE
         return m.coordinator.state == M.COORDINATOR_RECOVERING or is_leading and not self.is_serving()
@@ -146,7 +149,7 @@ class Events:
         return last
 
     def raise_event(self, type: int, **fields: int) -> int:
-        """Pass on an event of this replica itself, like `step`."""
+        """Pass an event that originates at this replica to `step`."""
         return self.step(M.Message(type, self.settings.replica, self.clock.now, **fields))
 
     def _note_row(self, row: int, m: M.Message, source: EventSource) -> None:
@@ -169,7 +172,8 @@ class Events:
             self.sub_leases.note_taken(m, source.value)
         else:  # a promise
             peer, ahead = self.peers[m.sender], min(source.wall, TIME_MS_MAX) - now // 1000
-            if not peer.clock_known or peer.clock_ahead_ms < ahead:  # network delay only makes a clock look slow
+            # Keep the highest reading, since network delay can only make a peer's clock look slow.
+            if not peer.clock_known or peer.clock_ahead_ms < ahead:
                 peer.clock_known, peer.clock_ahead_ms = True, ahead
             if m.sender != self.settings.replica:
                 peer.serial = _SERIAL.unpack(source.value[PARTNERS_BYTES:] or bytes(_SERIAL.size))
@@ -222,7 +226,7 @@ class Events:
                 self.divergence.compare_early()
                 if len(entry.value) > SLOT_BYTES_LARGE:
                     entries.evict()
-            if self.is_opening() or self.is_serving() != self.served:  # only a new master waits for this
+            if self.is_opening() or self.is_serving() != self.served:  # only a new master waits for APPLIED
                 self.raise_event(M.M_APPLIED, instance=entries.applied)
                 self.raise_event(M.M_GO)
                 if self.machines.reign.state == M.REIGN_SERVING:
@@ -230,7 +234,8 @@ class Events:
                 self._report_role()
 
     def _record_change(self) -> None:
-        # Write the commit index at once, unless this is the replay. A restart without it would need the old voters.
+        # Write the commit index at once, except during the replay. Otherwise a restart would not know that the change
+        # of members is chosen, and would need a majority of the old voters.
         acceptor = self.machines.acceptor
         if self.members.managed and acceptor.silent_until:
             self.disk.append_promise(acceptor.promised)
@@ -267,7 +272,10 @@ class Events:
             self.held.append(held)
 
     def durable(self, position: int) -> None:
-        """Send the messages that waited for this position; of a run of ACKs, only the last."""
+        """Send the messages that waited for the log to be durable up to `position`.
+
+        Of consecutive ACKs, send only the last.
+        """
         if not self.disk.durable(position):
             return
         self.disk.measure(self.clock.now)
@@ -275,7 +283,7 @@ class Events:
         while self.held and self.held[0].group <= done:
             held = self.held.popleft()
             if not (self.held and self.held[0].covers(held, done)):
-                held.message.now = self.clock.now  # the timers that it starts here count from the end of the write
+                held.message.now = self.clock.now  # timers that the message starts must count from the end of the write
                 self._send(held.to, held.message)
         self.apply_chosen()
 
@@ -285,13 +293,14 @@ class Events:
         return [self.peers[id] for id in members.ids if members.is_reached(id, 0)] if to >= M.ALL else [self.peers[to]]
 
     def _send(self, to: int, m: M.Message) -> None:
-        # This replica's machines take their copy at once, before any frame leaves.
+        # Send a message. If this replica is a receiver, its machines handle the message before any frame leaves.
         type, me = m.type, self.settings.replica
         if type == M.M_NACK and not self._may_nack(m.instance):
             self.dropped[DROP_ASKED] += 1
             return
         if type == M.M_PROMISE:
-            if self.peers[to].shown_at == m.number:  # a second copy would hold up the answers to the new master
+            # Send a promise with long entries only once: a second copy would delay the answers to the new master.
+            if self.peers[to].shown_at == m.number:
                 self.dropped[DROP_ASKED] += 1
                 return
             self._send_entries(to, m)
@@ -336,7 +345,7 @@ class Events:
             payload)
 
     def _may_nack(self, instance: int) -> bool:
-        if self.pending.accepts:  # a heartbeat has overtaken them
+        if self.pending.accepts:  # the gap is not real: a heartbeat has overtaken deferred ACCEPTs
             return False
         now, beat_us, is_full = self.clock.now, self.settings.beat_us, self.disk.is_full(BATCH_BYTES)
         if (is_full or instance == self.nack_instance) and now < self.nack_at:
@@ -345,7 +354,7 @@ class Events:
         return True
 
     def _send_entries(self, to: int, promise: M.Message) -> None:
-        # All entries above the commit index go before the promise, in order.
+        # Send all entries above the commit index, in order; they must precede the promise.
         has_long, has_all = False, True
         for instance in range(promise.commit + 1, promise.high + 1):
             entry = self.entries.get(instance)

@@ -2,7 +2,7 @@
 
 The log knows no keys and no clients. The layer above passes a batch to `propose`, and gets each chosen entry, in order,
 through `Host.deliver`. The machines of spec/ make every decision of the protocol; the parts carry them out. Each part
-gets what it uses, and uses only those before it:
+is given the other parts that it uses:
 
     settings    settings, callbacks, time             pending     received frames that wait
     disk        write groups                          divergence  comparison of log hashes
@@ -13,7 +13,7 @@ gets what it uses, and uses only those before it:
     window      entries in flight                     arrival, replay, timers: the sources of events
     space       free space on all disks               handover    pauses requests for a change of master
     sub_leases  their durations and horizons          serials     what promises say about published messages
-    extents     a witness's sparse index
+    extents     a witness's sparse index              confirmation  asks a majority whether this replica is still master
 """
 
 from collections import deque
@@ -66,7 +66,7 @@ RESENDS = 4  # a candidate repeats its PROPOSE this many times within a lease
 class LogStatus(NamedTuple):
     """The status of a log. Dictionaries are by replica."""
 
-    number: int  # of this master, or else the highest promised
+    number: int  # this master's sequence number, or else the highest promised
     promised: int
     chosen: int  # the commit index
     position: int  # the end of the log, including frames that the disk does not have yet
@@ -77,15 +77,15 @@ class LogStatus(NamedTuple):
     voting: bool
     incarnation: int  # 0: this replica is non-voting
     quorum: int
-    caught_up: bool  # it is the master, or keeps up with one
-    behind: int  # chosen entries that it lacks, by the master's last heartbeat
-    sub_lease_us_left: int  # of the one that it holds
-    holders: list[int]  # replicas whose sub-leases its commits wait for
+    caught_up: bool  # this replica is the master, or keeps up with one
+    behind: int  # chosen entries that this replica lacks, by the master's last heartbeat
+    sub_lease_us_left: int  # time left of the sub-lease that this replica holds
+    holders: list[int]  # replicas with a sub-lease, for which this master's commits wait
     linked: list[int]  # replicas with both channels open
     heard: list[int]  # replicas heard within a lease; empty except for a master
-    lagging: list[int]  # those of them that lack entries which were chosen long ago
-    silent_us: dict[int, int]  # time since they were heard, at a master
-    acked: dict[int, int]  # the last instance acknowledged, at a master
+    lagging: list[int]  # replicas in `heard` that lack entries which were chosen long ago
+    silent_us: dict[int, int]  # time since each replica was last heard; only on a master
+    acked: dict[int, int]  # the last instance that each replica acknowledged; only on a master
 
 
 def _machines(s: LogSettings) -> M.Machines:
@@ -117,7 +117,7 @@ class PaxosLog:
     def __init__(self, config: dict, host: Host) -> None:
         s = self.settings = LogSettings.of(config)
         clock = self.time = Clock()
-        dropped = self.dropped = [0] * DROP_REASONS  # frames, by reason (spec/drops.py)
+        dropped = self.dropped = [0] * DROP_REASONS  # counts of dropped frames, by reason (spec/drops.py)
         machines = self.machines = _machines(s)
         acceptor, reign = self.acceptor, self.reign = machines.acceptor, machines.reign
         disk = self.disk = disk_of(config)
@@ -146,8 +146,8 @@ class PaxosLog:
             self.server, events, dropped, self.lag, self.pause)
         self.replayer = Replay(s, host, machines, disk, entries, members, pending, events)
         self.timers = Timers(clock, machines, disk, peers, members, space, events)
-        self._announced_at = 0  # when a long step was last announced, which happens each heartbeat; 0: it has ended
-        self._gone = 0, 0  # the number and the lease of a Gone for the next tick; 0: there is none
+        self._announced_at = 0  # when the current long step was last announced, as each heartbeat does; 0: none
+        self._gone = 0, 0  # (sequence number, lease) of a dead master, for the next tick's Gone event; 0: none
 
     def given_settings(self) -> LogSettings:
         return self.settings
@@ -168,7 +168,7 @@ class PaxosLog:
         self.disk.writing_since = self.time.now
 
     def note_crash(self, partners: int, wait_us: int) -> None:
-        """See `interfaces.LogInterface.note_crash`; the partners are bits."""
+        """See `interfaces.LogInterface.note_crash`; `partners` has a bit for each replica."""
         self.events.raise_event(M.M_CRASHED, partners=partners, wait=wait_us)
 
     def has_crashed(self) -> bool:
@@ -176,7 +176,7 @@ class PaxosLog:
 
     def tick(self, nudge: bool = False) -> None:
         """Do the work that waits for a turn or a timer; `nudge` asks for a heartbeat."""
-        if not nudge:  # a nudge may come in the middle of a turn
+        if not nudge:  # a nudge may come in the middle of a turn, so it skips the work of a new turn
             self.arrival.resume()
             if self._gone[0]:
                 self.events.raise_event(M.M_GONE, number=self._gone[0], lease=self._gone[1])
@@ -208,7 +208,7 @@ class PaxosLog:
         return self.events.is_serving()
 
     def opening(self) -> bool:
-        """Return whether this replica was elected and does not serve yet."""
+        """Return whether this replica was elected, but still takes over or raises an old cell's level."""
         return self.events.is_opening()
 
     def candidate(self) -> bool:
@@ -229,27 +229,32 @@ class PaxosLog:
         return a.master if a.master != me and self.time.now < until and self.peers[a.master].links[1].up else 0
 
     def majority_at(self) -> int:
-        """Return until when a majority is known to have been in touch, by its answers or its master's word; or 0."""
+        """Return the last time at which a majority is known to have been in touch, or 0.
+
+        A master knows that from the answers it gets. A follower assumes it for as long as it has a master.
+        """
         return M.reign_last(self.machines, self.time.now) if self.leads() else self.time.now if self.master() else 0
 
     def give_up_us(self) -> int:
-        """Return after how long a silence of the majority a master resigns."""
+        """Return how long a master goes without hearing from a majority before it resigns."""
         return self.machines.give_up
 
     def reign_of(self, peer: int) -> int:
-        """Return the highest number at which a peer has reigned, as its present connection shows; 0: at none."""
+        """Return the highest sequence number with which a peer has led on its current connection, or 0."""
         return self.peers[peer].reign
 
     def note_death(self, peer: int, wait_us: int) -> None:
-        # Only the next tick has a clock that was read after the death, and so after the last sub-lease began.
+        # Defer the Gone event to the next tick. Only that tick has a clock reading from after the death, and so from
+        # after the dead master's last sub-lease began.
         if self.peers[peer].reign > self._gone[0]:
             self._gone = self.peers[peer].reign, wait_us
 
     def announce(self, wait_us: int, has_run: bool = False) -> None:
-        """Tell all replicas that the cell may be silent for that long, because of a long step; 0: it has ended."""
+        """Tell all replicas that a long step may keep the cell silent for `wait_us`; 0: the step has ended."""
         self.events.announces_run = has_run and self.levels.current >= LEVEL_RUNS
         disk, now = self.disk, self.time.now
-        if disk.writing and self._announced_at:  # the step may have kept this replica from seeing the write end
+        # A long step may keep this replica from seeing the end of a disk write. That time must not count as a stall.
+        if disk.writing and self._announced_at:
             disk.writing_since += max(0, now - max(self._announced_at, disk.writing_since) - self.settings.beat_us)
         self._announced_at = now if wait_us else 0
         self.events.raise_event(M.M_ANNOUNCE, wait=wait_us)
@@ -259,7 +264,7 @@ class PaxosLog:
         return self.reign.state != M.REIGN_IDLE
 
     def inherits_long_step(self) -> bool:
-        """Return whether it takes over from a master that has not finished a long step."""
+        """Return whether this replica takes over from a master that has not finished a long step."""
         return self.reign.state == M.REIGN_OPENING and M.election_inherits(self.machines)
 
     def has_unfinished_step(self) -> bool:
@@ -274,15 +279,15 @@ class PaxosLog:
         return self.members.quorum
 
     def is_applied_by_majority(self, instance: int, applied_at: int) -> bool:
-        """Return whether a majority has applied an entry that this master applied at that time."""
-        # A follower that has the entry answers a later heartbeat only when it has applied it.
+        """Return whether a majority has applied `instance`, which this master applied at `applied_at`."""
+        # A follower that has the entry answers a later heartbeat only after applying the entry.
         members, heard = self.members, self.machines.reign.heard
         voters = (id for id in members.ids if members.voters >> id & 1)
         done = sum(id == members.me or heard[id] >= applied_at and self.progress.has(id) >= instance for id in voters)
         return done >= members.quorum
 
     def pretend_deposed(self) -> None:
-        """Step down for no reason."""
+        """Step down as if deposed, for tests (PML 6.3)."""
         self.events.raise_event(M.M_LOST)
         self.events.apply_chosen()
 
@@ -302,7 +307,7 @@ class PaxosLog:
         return self.pause.is_paused
 
     def pause_name(self) -> int:
-        """Return a number that differs from one pause of a master to the next."""
+        """Return a number that identifies this master's current pause for a hand-over."""
         return self.pause.began
 
     def awaits_quiet(self) -> bool:
@@ -340,7 +345,7 @@ class PaxosLog:
 
     # --- the master's lease
     def may_read(self) -> bool:
-        """Return whether the lease covers reads made before the clock was set."""
+        """Return whether the lease covers the reads made before the last call of `clock`."""
         return M.reign_may_read(self.machines, self.time.now)
 
     def lease_left(self) -> int:
@@ -352,7 +357,7 @@ class PaxosLog:
         return self.events.lease_to_store
 
     def lease_duration_stored(self, lease_us: int) -> None:
-        if lease_us == self.events.lease_to_store:  # any other duration is about to be overwritten
+        if lease_us == self.events.lease_to_store:  # ignore an outdated duration, which is about to be overwritten
             self.events.lease_to_store = 0
             self.events.raise_event(M.M_LEASE_STORED, lease=lease_us)
 
@@ -367,11 +372,14 @@ class PaxosLog:
         return self.confirmation.confirmed
 
     def want_round(self) -> None:
-        """Let `ask_majority` begin the next round."""
+        """Let `ask_majority` begin the next round of confirmation."""
         self.confirmation.is_wanted = True
 
     def ask_majority(self) -> None:
-        """Begin the round that is wanted, if it is due. The clock must have been sampled after the wish."""
+        """Begin a round of confirmation if one is wanted and due.
+
+        The clock must have been read after the round was requested.
+        """
         if self.confirmation.ask():
             self.timers.tick(nudge=True)
 
@@ -385,7 +393,7 @@ class PaxosLog:
 
     # --- sub-leases
     def note_master_clock(self, ahead_ms: int) -> None:
-        """Note how far the clock of this new master is at most ahead of the time since boot."""
+        """Note an upper bound for this new master's clock, as an offset from the time since boot."""
         self.sub_leases.clock_ahead_ms = ahead_ms
 
     def sub_lease_wait(self) -> int:
@@ -395,7 +403,7 @@ class PaxosLog:
         return M.holder_may_read(self.machines, self.time.now)
 
     def read_index(self) -> int:
-        """Return an instance that no replica had committed more than when the clock was set. Only for a holder."""
+        """Return an upper bound for every replica's commit index as of the last `clock`. Needs a sub-lease."""
         return M.holder_read_index(self.machines)
 
     def horizon_ms(self) -> int:
@@ -440,7 +448,7 @@ class PaxosLog:
         return self.entries.accepted_at(self.entries.highest)
 
     def note_work(self, work: int) -> None:
-        """Note how much work all delivered entries have caused besides their bytes; each turn has a budget of it."""
+        """Note the total work of applying entries so far, beyond their bytes. Each turn has a budget for that work."""
         self.pending.work = work
 
     def may_propose(self) -> bool:
@@ -465,7 +473,8 @@ class PaxosLog:
 
     def full(self, size: int = 0, left: int = LEFT_BY_WRITES) -> bool:
         """Return whether this replica, or too many peers, lack space for an entry with `size` bytes of operations."""
-        return self.space.is_full(size + left * self.settings.relief_bytes // 8)  # which counts it twice
+        # `left` is in quarters of `relief_bytes`; halve it, since `is_full` counts its argument twice.
+        return self.space.is_full(size + left * self.settings.relief_bytes // 8)
 
     def propose(self, value: bytes) -> None:
         """Propose a value at the instance after `proposed`."""
@@ -479,7 +488,7 @@ class PaxosLog:
         return self.entries.hash
 
     def leads_to(self, instance: int, hash: int) -> bool:
-        """Return whether this was the log hash when that instance was applied."""
+        """Return whether `hash` was the log hash when `instance` was applied."""
         return self.entries.leads_to(instance, hash)
 
     def seek_hash(self, instance: int) -> bool:
@@ -503,7 +512,7 @@ class PaxosLog:
         return self.members.instance
 
     def is_voter(self, id: int) -> bool:
-        """Return whether majorities count this replica."""
+        """Return whether replica `id` counts towards majorities."""
         return self.members.records[id].standing == VOTER
 
     def is_witness(self) -> bool:
@@ -582,11 +591,11 @@ class PaxosLog:
         return self.levels.needed
 
     def level_supported(self) -> int:
-        """Return the highest level of this program."""
+        """Return the highest level that this release supports."""
         return self.levels.supported
 
     def peer_level(self, id: int) -> int:
-        """Return the highest level that the program of a connected replica supports, or 0."""
+        """Return the highest level that a connected replica's release supports, or 0."""
         return self.levels.of_peer(id)
 
     def peer_levels(self) -> list[int]:
@@ -607,16 +616,15 @@ class PaxosLog:
 
     # --- links
     def check(self, peer: int, channel: int) -> None:
-        """Raise IndexError unless there may be such a connection; if so, make room for it."""
+        """Raise IndexError unless `peer` and `channel` are in range; otherwise extend the tables to that peer."""
         if not 1 <= peer <= REPLICAS_MAX or not 0 <= channel <= 1:
             raise IndexError("no such peer or channel")
         self.members.widen(peer)
 
     def open(self, peer: int, channel: int) -> None:
-        """Open a channel."""
         self.peers[peer].links[channel].up = True
         if not channel:
-            self.peers[peer].reign = 0  # it may be another process
+            self.peers[peer].reign = 0  # the peer may have restarted
 
     def close(self, id: int, channel: int) -> None:
         """Close a channel; frames in transit are lost."""
@@ -641,11 +649,11 @@ class PaxosLog:
         return [Channel(id, channel) for id in ids for channel in (0, 1) if peers[id].links[channel].output]
 
     def output(self, peer: int, channel: int) -> bytes:
-        """Return those bytes, and clear them."""
+        """Return the bytes to send on a channel, and clear them."""
         return self.peers[peer].links[channel].drain()
 
     def frame(self, type: int, **fields: Any) -> bytes:
-        """Return a frame of this replica."""
+        """Return an encoded frame with this replica as its sender."""
         return self.members.frame(type, **fields)
 
     def is_open(self, peer: int, channel: int) -> bool:
@@ -656,7 +664,7 @@ class PaxosLog:
         return self.peers[peer].links[channel].may_send(length)
 
     def offer(self, peer: int, channel: int, frame: bytes) -> bool:
-        """Queue a frame if `may_send`; if not, return False, and the caller keeps the content."""
+        """Queue a frame if `may_send` allows it. Otherwise return False, so that the caller can try again later."""
         return self.peers[peer].links[channel].offer(frame)
 
     def send(self, peer: int, channel: int, frame: bytes) -> bool:
@@ -674,7 +682,7 @@ class PaxosLog:
         return takes
 
     def note_bulk(self, peer: int) -> None:
-        """Note that the frame queued last on channel 1 is such a frame."""
+        """Note that the frame just queued on channel 1 is a long one, for `takes_bulk`."""
         link = self.peers[peer].links[1]
         link.bulk = len(link.output)
 

@@ -1,16 +1,18 @@
 """Admission: every reason to refuse or delay a request, in the order in which a request meets them.
 
-1. `admit_request`, after parsing: it is too large, has too many keys, or is large but stores no large value. Before
-   that, `admit_large` lets large requests take turns.
+1. `admit_request`, after parsing: the request is too large, has too many keys, or is large but stores no large value.
+   Before that, `admit_large` lets large requests take turns.
 2. `admit_queued`, after MULTI: the memory is full. `transaction.py` has the rules of MULTI itself.
-3. `admit_level`, if it is above the level that the cell is known to have: refuse it, wait, or let the master decide.
+3. `admit_level`, if the request is above the cell's known level: refuse it, wait, or let the master decide.
    Then `route`, at a replica that is not the master: redirect it, forward it, or wait for a master.
-4. `admit_write`, at the master: `_judge_write` has each reason, and `_defer_write` what follows from it. A write waits
-   until its deadline (`deadlines.py`). All others go into the open batch, by `_append`.
-5. `admit_read`, `admit_deferred_read`: the replies of the batch are full.
+4. `admit_write`, at the master: `_judge_write` has each reason, and `_defer_write` what follows from it. A delayed
+   write waits at most until its deadline (`deadlines.py`). An admitted one enters the open batch through `_append`,
+   unless it would change nothing and `futile.py` answers it.
+5. `admit_read`, `admit_deferred_read`: the read is too costly, or its batch has no room for the reply.
 
-The bounds of a request refuse nothing, since they are often far too high. If they exceed a limit on time, bytes or
-memory, it runs on the copies as a script does, where a meter counts what it really does.
+A request's bounds (upper estimates of its time, bytes and memory) are often far too high, so they alone refuse nothing.
+A request whose bounds exceed a limit runs on the copies, the master's scratch databases, as a script does. There a
+meter counts what it really does.
 
 Only the master checks the memory limit, before a write gets into the log: a log entry has its effect on every replica,
 whatever that replica's limit is. The log and the clients' buffers do not count, as deleting keys would not shrink them.
@@ -117,7 +119,7 @@ from .watched_keys import renew
 
 AUTO, MOVED, ALWAYS_FORWARD = range(3)  # values of `redirect`
 LEVEL_PASSED_ON, LEVEL_AWAITED, LEVEL_LACKING = range(3)  # verdicts of `admit_level`
-IDLE_US = 1_000_000  # between two checks for idle clients
+IDLE_US = 1_000_000  # interval between two checks for idle clients
 
 ERR_NO_MASTER = b"-CLUSTERDOWN The cell has no master\r\n"
 
@@ -141,8 +143,8 @@ class _Write(Enum):
 
 @dataclass(slots=True)
 class _WriteBounds:
-    work_bytes: int = 0  # The most bytes that applying the write may handle. They count against the batch's limit.
-    reply_bytes: int = 0  # The longest reply, if that may be long. It counts against the client's limit.
+    work_bytes: int = 0  # the most bytes that applying the write may handle; counts against the batch's limit
+    reply_bytes: int = 0  # the longest possible reply, or 0 if it is short; counts against the client's limit
 
 
 def _left_by(operation: bytes) -> int:
@@ -162,31 +164,34 @@ class Admission:
     ) -> None:
         self.config, self.clock, self.log, self.dbs = config, clock, log, dbs
         self.scheduler, self.replies, self.batches, self.forwarding = scheduler, replies, batches, forwarding
-        self.addresses = dict(enumerate(config["clients"], 1))  # for MOVED, by replica
-        self.memory_max = config.get("memory_bytes_max", 0) or INSTANCE_MAX  # for the store
-        self.used_max = INSTANCE_MAX  # for all that the core holds, with the copies of a huge write
+        self.addresses = dict(enumerate(config["clients"], 1))  # each replica's client address, for MOVED
+        self.memory_max = config.get("memory_bytes_max", 0) or INSTANCE_MAX  # the store's memory limit
+        self.used_max = INSTANCE_MAX  # limit for all of the core's memory, including the copies of a huge write
         self.memory_used: Callable[[], int] = int  # `ReplicaState` sets it
-        self.refused_memory = 0  # requests
+        self.refused_memory = 0  # requests refused for lack of memory
         self.masterless = 0  # since when no master is known; 0: one is known
         self.deadlines = Deadlines(config, clock, log, batches, forwarding)
-        self.is_stranded = False  # stranded.py
+        self.is_stranded = False  # this replica has not kept up with a master for too long (stranded.py)
         self.outage = b""  # the driver's error in place of ERR_NO_MASTER
         self.admitted_at = 0  # when a request last got into the open batch
         self.with_scripts: Callable[[Client], bool | None]  # `Scripts` sets it
-        self.delays_scripts: Callable[[Client], bool]  # likewise
+        self.delays_scripts: Callable[[Client], bool]  # `Scripts` sets it
         self.may_evict: Callable[[], bool] = lambda: False  # `Eviction` sets it
-        self.meets_ceiling: Callable[[Client], bool] = lambda client: False  # likewise
-        self.passes_ceiling: Callable[[Client, list[int], list[int]], bool] = lambda *_: False  # likewise
-        self.lacks_slots: Callable[[Client], bool] = lambda client: False  # likewise
-        self.wait_at_ceiling: Callable[[Client], bool]  # likewise
+        self.meets_ceiling: Callable[[Client], bool] = lambda client: False  # `Eviction` sets it
+        self.passes_ceiling: Callable[[Client, list[int], list[int]], bool] = lambda *_: False  # `Eviction` sets it
+        self.lacks_slots: Callable[[Client], bool] = lambda client: False  # `Eviction` sets it
+        self.wait_at_ceiling: Callable[[Client], bool]  # `Eviction` sets it
         self.answer_futile: Callable[[Client], bool] = lambda client: False  # `Futile` sets it
         self.clustering = batches.clustering
-        self._large_at = 0  # when a large request last had its turn
+        self._large_at = 0  # when a large request was last allowed to proceed
         self.room = RoomQueue(scheduler, batches)
 
     # --- 1. after parsing
     def admit_request(self, client: Client, oversized: bool = False) -> bool:
-        """Return False if the request is rejected, and replaced by its error. `oversized`: the parser skipped it."""
+        """Return False if the request is rejected, and replaced by its error.
+
+        `oversized` means that the parser has skipped the request for its size.
+        """
         if oversized:
             client.reject(ERR_TOO_LARGE % (client.parser.value_bytes_max, client.parser.request_bytes_max))
             return False
@@ -205,8 +210,8 @@ class Admission:
     def admit_large(self, client: Client) -> bool:
         """Return whether to go on parsing a large request.
 
-        Its operation is a second copy, and the log makes more. So it waits while another one has such copies here,
-        unless none has had its turn for write_timeout.
+        Encoding and logging copy a request several times. To bound memory, a large request waits while another one has
+        such copies at this replica, unless no large request has proceeded within write_timeout.
         """
         now, since = self.clock.now, max(client.waiting_since, self._large_at)
         if client.peer or (client.waiting_since and self.deadlines.has_passed(client, since)):
@@ -224,7 +229,10 @@ class Admission:
 
     # --- 2. after MULTI
     def admit_queued(self, client: Client) -> bool:
-        """Return False if the request is rejected: it needs memory. A follower learns that only at EXEC."""
+        """Return False if a request after MULTI is rejected for lack of memory.
+
+        Only the master checks this, so a follower's client gets the error at EXEC.
+        """
         if not self.is_memory_full() or not self.log.serving():
             return True
         if client.kind != WRITE or not op_has(client.data, NEEDS_MEMORY) or self.clustering.is_foreign(client.data):
@@ -237,7 +245,8 @@ class Admission:
     def admit_level(self, client: Client, level: int) -> int:
         """Return the verdict on a request of a higher level than `PaxosLog.level_served`.
 
-        A follower may lag behind the rise. So the master decides, unless its program does not know the request.
+        A follower may not have applied a rise of the level yet. So it lets the master decide, unless the master's
+        release does not know the request.
         """
         if level > self.log.level_supported():
             return LEVEL_LACKING
@@ -245,9 +254,9 @@ class Admission:
             return LEVEL_AWAITED if level <= self.log.level_needed() else LEVEL_LACKING
         master = self._remote_master(client)
         if not master:
-            return LEVEL_PASSED_ON  # to `route`, which waits for one
+            return LEVEL_PASSED_ON  # `route` waits for a master
         if not self.log.may_send(master, 1, HEADER_BYTES):
-            return LEVEL_AWAITED  # whatever is queued now may reach another program later
+            return LEVEL_AWAITED  # a request queued now may later reach a master of another release
         return LEVEL_PASSED_ON if level <= self.log.peer_level(master) else LEVEL_LACKING
 
     def route(self, client: Client) -> bool:
@@ -256,10 +265,12 @@ class Admission:
             return False
         if client.peer and not self.log.opening():
             return self.refuse(client, ERR_NOT_DONE[MASTER_CHANGED])
-        if self.log.is_witness():  # marks and pushes need the writes applied here, so it can't forward
+        # A witness can't forward: failover marks and pushes need the writes to be applied at the forwarding replica.
+        if self.log.is_witness():
             master = self.addresses.get(self.log.master()) or "unknown"
             return self.refuse(client, ERR_WITNESS + master.encode() + b"\r\n")
-        if not is_exec(client) and (moved := self.moved(client)):  # another replica lacks the queued commands
+        # EXEC is never redirected, since the commands that it executes are queued at this replica.
+        if not is_exec(client) and (moved := self.moved(client)):
             return self.refuse(client, moved)
         if master := self._remote_master(client):
             return self.forwarding.forward(client, master)
@@ -275,7 +286,7 @@ class Admission:
         return 0 if client.peer or self.log.serving() or self.log.opening() else self.log.master()
 
     def moved(self, client: Client) -> bytes:
-        """Return the redirection to the master that this request gets, or nothing. One without keys gets none."""
+        """Return the request's -MOVED reply, or nothing if it gets none, for example because it has no keys."""
         redirect = self.config["redirect"]
         master = self._remote_master(client) if redirect == MOVED or redirect == AUTO and client.redirect else 0
         if not master or client.readonly and client.kind != WRITE or not op_keys(client.data):
@@ -285,7 +296,8 @@ class Admission:
     # --- 4. writes at the master
     def admit_write(self, client: Client) -> bool:
         """Add a write to the open batch, or refuse it."""
-        if not machine.connection_write(client):  # its reply would overtake one that the client awaits from elsewhere
+        # The write waits if its reply would overtake one that another replica still owes the client.
+        if not machine.connection_write(client):
             return False
         self.clock.is_relied_on = True
         bounds = _WriteBounds()
@@ -297,27 +309,28 @@ class Admission:
         return True
 
     def _judge_write(self, client: Client, bounds: _WriteBounds) -> _Write:
-        """Return the first reason to keep a write out of the open batch. If there is none, `bounds` has its bounds."""
+        """Return the first reason to keep a write out of the open batch. If there is none, fill in `bounds`."""
         batch, operation = self.batches.open, client.data
         if is_replica(self.dbs) and not client.needs & NEEDS_SCRIPT and op_has(operation, CHANGES_KEYS):
-            return _Write.AT_REPLICA  # the cell follows a Redis, whose keys it would no longer equal
+            return _Write.AT_REPLICA  # the cell replicates a Redis server, and must keep the same keys
         if self.lacks_disk(client):
             return _Write.LACKS_DISK  # the rest of the disk is kept for deletions and snapshots
         if self._lacks_memory(operation):
             return _Write.LACKS_MEMORY  # the store is above `maxmemory`, and this write may add to it
         if self._is_too_huge(client):
-            return _Write.TOO_HUGE  # its copies in buffers and the log would exceed the container's memory
+            return _Write.TOO_HUGE  # the write's copies in buffers and log would exceed the container's memory
         if self.meets_ceiling(client):
-            return _Write.AT_CEILING  # keys must be evicted first, or a cache's table would grow
+            return _Write.AT_CEILING  # keys must be evicted first, or a cache's hash table would grow
         if client.needs & (NEEDS_SCRIPT | NEEDS_COPIES):
-            return _Write.ON_COPIES  # the log gets what it writes, and not the request itself
+            return _Write.ON_COPIES  # the log gets the request's effects, and not the request itself
         if self.delays_scripts(client):
-            return _Write.BEHIND_SCRIPTS  # scripts wait until all is applied, and steady writes would starve them
+            return _Write.BEHIND_SCRIPTS  # scripts wait until the log is applied; steady writes would starve them
         is_full = batch.is_full(self.config) or self.log.is_late() or self.may_exceed_memory()
         is_full = is_full or self.room.is_ahead(self.is_over_memory())
         if client.reply_bound and (is_full or batch.lacks_space(client.reply_bound, client.waiting_since)):
-            return _Write.LACKS_ROOM  # still, by the bound of its last try: to compute that again may take long
-        if self._is_too_costly(operation):  # it may hold up the cell, unless the client's own writes shorten values
+            return _Write.LACKS_ROOM  # judged by the last attempt's bound, which is costly to compute again
+        # A costly write could hold up the cell. The client's pending writes go first, as they may make it cheaper.
+        if self._is_too_costly(operation):
             return _Write.BEHIND_OWN if client.pending else _Write.COSTLY
         verdict = self._judge_bounds(client, is_full, bounds)
         if verdict is not _Write.ADMITTED:
@@ -325,18 +338,18 @@ class Admission:
         return verdict
 
     def _judge_bounds(self, client: Client, is_full: bool, bounds: _WriteBounds) -> _Write:
-        """Compute the bounds of a write, which are 0 for a plain SET, and judge it by them."""
+        """Compute a write's bounds on work and reply size, and judge it by them. Both are 0 for a plain SET."""
         operation, work, reply = client.data, 0, 0
         if gives_value(operation):
             work, reply = giving_bound(self.dbs, operation, self.batches.growths())
         elif takes_long(operation) or op_count(operation) > COST_FREE_KEYS:
             work = self._work_bound(operation)
             if op_code(operation, 0) == OP_BITFIELD and not operation[17] & FIELD_ALONE:
-                reply = len(operation)  # each step is longer than its result
+                reply = len(operation)  # each subcommand of BITFIELD is longer than its result
         if reply and client.pending and client.hooked_bytes + reply > HOOKED_BYTES_MAX:
             return _Write.MAY_FLOOD  # applying a batch can't pause until the client has read its replies
         if work and not is_full and self._may_be_too_large(operation, work) and self._may_use_copies(client):
-            return _Write.COSTLY  # only a run can show whether it stays within the limits on bytes and memory
+            return _Write.COSTLY  # only a run on the copies shows whether the write stays within the limits
         if is_full or self.batches.open.lacks_space(work, client.waiting_since):
             client.reply_bound = work
             return _Write.LACKS_ROOM  # the batch is full, the disk is behind, or others have waited longer
@@ -371,7 +384,7 @@ class Admission:
             case _Write.MAY_FLOOD:
                 return self._take_overestimated(client)
         assert verdict is _Write.BEHIND_OWN, "each verdict has its consequence"
-        return False  # the replies to its earlier writes give the client its next turn
+        return False  # the replies to its earlier writes wake the client
 
     def _append(self, client: Client, bounds: _WriteBounds) -> None:
         """Add an admitted write to the open batch, with the hook that replies to it once the batch is applied."""
@@ -393,13 +406,14 @@ class Admission:
         return self.batches.is_disk_full(size) and self.batches.is_disk_full(size, _left_by(client.data))
 
     def lacks_disk_for(self, writes: bytes) -> bool:
-        """Return the same for the writes that a script has added to the open batch."""
+        """Return whether the disks lack space for the writes that a script has added to the open batch."""
         parts = (writes[at : at + op_size(writes, at)] for at in op_places(writes, 0))
         return self.batches.is_disk_full() and any(self.batches.is_disk_full(0, _left_by(each)) for each in parts)
 
     def _take_overestimated(self, client: Client) -> bool:
-        # The replies of this client may be too long for one more: applying a batch can't pause until it reads them. But
-        # if that is due to a few long members, the copies show the real size.
+        # Handle a request whose reply bound, added to those of the client's pending replies, exceeds the limit. Usually
+        # it waits, since applying a batch can't pause until the client reads. But if a few long members of a collection
+        # inflate the bound, the request runs on the copies, which show the real size.
         if client.needs or not has_long_outlier(self.dbs, client.data) or self.lacks_disk(client):
             return False
         return self.take_costly(client)
@@ -412,12 +426,13 @@ class Admission:
         return self.admit_write(client)
 
     def _may_use_copies(self, client: Client) -> bool:
-        # The try of a blocking request is one command, whose own limits keep it short.
+        # A blocking request needs no copies: each try is one command, whose own limits keep it short. Requests about
+        # the history of changes can't use the copies, which lack that history.
         return not (client.needs & NEEDS_TRIES or op_has(client.data, ON_HISTORY))
 
     def suits_copies(self, client: Client) -> bool:
-        # Whether a write may run there only to have its keys counted. They refuse one that overshoots, though one that
-        # needs no more memory than it has bytes is otherwise taken.
+        # Whether a write may run on the copies merely so that eviction learns how many keys it adds. The copies refuse
+        # any write that overshoots the memory limit, while plain admission checks that only for those in MULTIPLIES.
         if not self._may_use_copies(client):
             return False
         return op_has(client.data, MULTIPLIES) or not self._bound_overshoots(client.data)
@@ -426,7 +441,7 @@ class Admission:
         return self.may_overshoot(operation) or bound > HANDLED_BYTES_MAX and self._may_outgrow(operation)
 
     def _may_outgrow(self, operation: bytes) -> bool:
-        # Whether it may handle so many bytes that, as a MultiOp in the log, it would do nothing.
+        # Whether the request may handle more than HANDLED_BYTES_MAX, in which case its logged MultiOp would do nothing.
         if op_code(operation, 0) not in MAY_OUTGROW or is_settled(self.dbs, operation):
             return False
         return handled_bytes(self.dbs, op_parts(operation), self.batches.growths()) > HANDLED_BYTES_MAX
@@ -435,12 +450,12 @@ class Admission:
         return self.dbs.shared.memory > self.memory_max
 
     def is_memory_full(self) -> bool:
-        # Expired keys that are not removed yet will free memory soon, and so will eviction.
+        # A store above its limit is not full while expired keys await removal, or while eviction can free memory.
         is_full = self.is_over_memory() and not self.dbs.frees_soon()
         return is_full and not self.may_evict()
 
     def _lacks_memory(self, operation: bytes) -> bool:
-        # A retry in a session needs none: it gets its first reply. Nor does a write that is sent to another cell.
+        # A session's retry needs no memory, as it only gets its first reply again. Nor does a write for another cell.
         needed = self.is_over_memory() and op_has(operation, NEEDS_MEMORY)
         return needed and not is_settled(self.dbs, operation) and not self.clustering.is_foreign(operation)
 
@@ -452,7 +467,7 @@ class Admission:
         return done
 
     def lacks_room(self, size: int, copies: int) -> bool:
-        """Return whether writes of that size are huge, and so many copies of them don't fit into the container."""
+        """Return whether a write of `size` bytes is huge, and `copies` copies of it exceed the container's memory."""
         return size >= HUGE_BYTES and self.memory_used() + copies * size > self.used_max
 
     def _is_too_huge(self, client: Client) -> bool:
@@ -468,13 +483,14 @@ class Admission:
         return done
 
     def may_exceed_memory(self) -> bool:
-        # Whether the writes under way may take the store far beyond the limit. They often need much less, if they
-        # replace values or do nothing. So further writes wait for their outcome, and are not refused.
+        # Whether the writes under way may take the store far beyond its memory limit. They often need much less than
+        # their bounds, if they replace values or do nothing. So further writes wait for the outcome, and are not
+        # refused.
         most = self.dbs.shared.memory + self.batches.flight_memory + self.batches.open.growth.memory
         return not self.is_over_memory() and most > self.memory_max + self.memory_max // GROWN_SHARE
 
     def overshoots(self, before: int, after: int) -> bool:
-        """Return whether a request that changes the memory of the store like this takes it too far beyond the limit."""
+        """Return whether growing from `before` to `after` bytes takes the store too far beyond its memory limit."""
         return after > self.memory_allowed(before)
 
     def memory_allowed(self, before: int) -> int:
@@ -482,7 +498,7 @@ class Admission:
         return max(before, self.memory_max) + self.memory_max // share + GROWN_LEEWAY
 
     def may_overshoot(self, operation: bytes) -> bool:
-        """Return whether a write may do so, by a bound that is often far too high."""
+        """Return whether a write may take the store too far beyond its memory limit, by a pessimistic bound."""
         return op_has(operation, MULTIPLIES) and self._bound_overshoots(operation)
 
     def _bound_overshoots(self, operation: bytes) -> bool:
@@ -493,31 +509,32 @@ class Admission:
         return self.overshoots(memory, memory + growth.memory) and not is_settled(self.dbs, operation)
 
     def _is_too_costly(self, operation: bytes) -> bool:
-        # Whether it may block the cell for too long. A retry in a session gets its first reply.
+        # Whether the request may block the cell for too long. A session's retry can't: it only repeats a reply.
         return not is_cheap(operation) and cost(self.dbs, operation) > COST_MAX and not is_settled(self.dbs, operation)
 
     def _reply_bound(self, operation: bytes) -> int:
-        # An upper bound for its reply, whatever is applied before.
+        # Return an upper bound for the size of the request's reply, whichever pending writes are applied first.
         return reply_bound(self.dbs, operation, self.batches.growths())
 
     def _work_bound(self, operation: bytes) -> int:
-        # The same for a write with a short reply.
+        # Return an upper bound for the bytes that a write with a short reply may handle.
         batch = self.batches.open
         if op_code(operation, 0) not in IN_PLACE:
             return self._reply_bound(operation)
         since = bytes(batch.body[batch.changes_at :])
-        for at in op_places(since, 0):  # only now, so that other writes pay nothing for it
+        # Update the batch's `changes` only on demand, so that other writes pay nothing for them.
+        for at in op_places(since, 0):
             batch.changes.forget(since[at : at + op_size(since, at)])
         batch.changes_at = len(batch.body)
         return change_bound(self.dbs, operation, self.batches.growths(), batch.changes)
 
     def _leave_out(self, operation: bytes) -> None:
-        # The write has its bound, but does not enter the batch now.
+        # Computing a write's bound has noted the write in the batch's `changes`. Clear them, as the write stays out.
         if op_code(operation, 0) in IN_PLACE:
             self.batches.open.changes.clear()
 
     def _enter(self, client: Client, batch: Batch, replied: int) -> bytes:
-        # Returns the operation with which an admitted request enters the batch.
+        # Note that an admitted request enters the batch, and return its operation, with an EXEC's WATCH tests renewed.
         if not batch.hooks:
             batch.opened_us = self.clock.now
         client.hooked_bytes += replied
@@ -525,7 +542,7 @@ class Admission:
 
     # --- 5. reads at the master
     def admit_read(self, client: Client) -> bytes:
-        """Return nothing if a read can run at once. Otherwise it needs the copies, or gets this error."""
+        """Return nothing if a read can run at once; otherwise its error in case it can't run on the copies."""
         read = client.data
         may_outgrow = op_code(read, 0) in CONTAINERS and self._may_use_copies(client) and self._may_outgrow(read)
         return ERR_COST if may_outgrow or self._is_too_costly(read) else b""
@@ -535,7 +552,7 @@ class Admission:
         if client.hooked_reads == HOOKED_READS_MAX:
             return False
         if client.reply_bound and batch.lacks_space(client.reply_bound, client.waiting_since):
-            return False  # to compute the bound again may take long
+            return False  # judged by the last attempt's bound, which is costly to compute again
         bound = self._reply_bound(client.data) + len(client.data)
         if client.pending and client.hooked_bytes + bound > HOOKED_BYTES_MAX:
             return self._take_overestimated(client)
@@ -555,7 +572,7 @@ class Admission:
         return done
 
     def wait(self, client: Client) -> bool:
-        """Retry the request in the next turn, or refuse it at its deadline, whatever a disk or a majority does."""
+        """Retry the request in the next turn, or refuse it at its deadline, even if the disk or the majority hangs."""
         if self.is_overdue(client):
             return self.refuse_overdue(client)
         return self.scheduler.park(client, WAITS_TURN)
@@ -563,7 +580,7 @@ class Admission:
     def wait_for_room(self, client: Client) -> bool:
         if self.is_overdue(client):
             return self.refuse_overdue(client)
-        if client.batch is not self.batches.open:  # else it has had its share
+        if client.batch is not self.batches.open:  # a client with a request in the open batch has had its share
             self.room.join(client)
         return self.scheduler.park(client, WAITS_TURN)
 
@@ -582,7 +599,8 @@ class Admission:
         if client.needs & NEEDS_LONG_STEP:
             return ERR_NO_LONG_STEP
         if self.batches.is_stalled or self.deadlines.outage_at or not self.log.serving():
-            return ERR_NOT_DONE[self.deadlines.reason_for(client)]  # moves and eviction need the log, too
+            # A stalled log is the first reason to name, since slot moves and eviction wait for the log, too.
+            return ERR_NOT_DONE[self.deadlines.reason_for(client)]
         if self.clustering.is_alert():
             return ERR_STILL_MOVING
         return ERR_NOT_FREED if self.is_over_memory() and not self.is_memory_full() else ERR_NO_TURN
@@ -602,8 +620,9 @@ class Admission:
         return False
 
     def wait_for_successor(self, client: Client) -> bool:
-        """Retry the request after the pause for a hand-over, which the log bounds."""
-        return machine.connection_quiet(client) and self._wait_for_master(client)  # else its replies give it a turn
+        """Retry the request after the pause for a hand-over, whose length the log limits."""
+        # A client with outstanding replies needs no parking, since these replies wake it.
+        return machine.connection_quiet(client) and self._wait_for_master(client)
 
     def wait_for_expiry(self, client: Client) -> bool:
         """Retry the request after a log entry has advanced the log time."""
@@ -655,7 +674,7 @@ class ClientLimits:
             self.clients.complain(largest, CROWDED)
             largest.counts.refusals[refusals.NUMBERS["clients_memory"]] += 1
             if not machine.connection_hears(largest):
-                largest.drop_replies()  # it does not read even its last ones
+                largest.drop_replies()  # the connection is closing, but the client does not read its last replies
             self.cut(largest)
 
     def cut(self, client: Client) -> None:
@@ -673,7 +692,7 @@ class ClientLimits:
         self.end_dismissed()
 
     def end_dismissed(self) -> None:
-        """Close the dismissed clients that wait or are idle. The others go when they have taken their replies."""
+        """Close the dismissed clients that wait or are idle. The others follow once they have read their replies."""
         for client in self.clients.by_id() if self.is_dismissing else ():
             if client.is_idle() and self.clock.now > client.active_at + PIPELINE_PAUSE_US:
                 client.may_continue = False

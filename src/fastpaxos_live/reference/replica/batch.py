@@ -32,19 +32,19 @@ class Batches:
         self._applier = Applier(dbs, replies.clients, replies.messages)
         self.open = Batch()
         self.in_flight: dict[int, Batch] = {}  # by instance
-        self.flight_memory = 0  # bytes by which these may enlarge the store
-        self.timed_out = Growth()  # of batches that no client waits for any more, but that can still be chosen
-        self.timed_out_until = 0  # the last instance of these
-        self._awaited = 0  # the last instance that was proposed at the last look for timeouts
-        self.is_stalled = False  # an entry was in flight from the look before until that one
+        self.flight_memory = 0  # bytes by which the batches in flight may enlarge the store
+        self.timed_out = Growth()  # growth of the batches that have timed out, but can still be chosen
+        self.timed_out_until = 0  # the last instance of a batch that has timed out
+        self._awaited = 0  # the last instance proposed as of the last check for timeouts
+        self.is_stalled = False  # an entry stayed in flight between the last two checks for timeouts
         self.seal_at = 0  # the open batch waits for the window until then; 0: it does not
-        self._spares_until = 0  # a script has waited for entries in flight, so until then the window keeps them few
+        self._spares_until = 0  # until then few entries are kept in flight, since a script had to wait for them
         self.expire_at = 0  # until then no batch is sealed only to expire keys
         self.opened = 0  # the sequence number at which the current epoch began
         self._owes_lag = False  # the epoch began below LEVEL_LAG, so its entry lacks the bound of the clock's lag
-        self._lag_at = 0  # the instance of the entry that has it instead
-        self.operations = 0  # applied
-        self.is_disk_lost = False  # the log lacks files, and not space
+        self._lag_at = 0  # the instance of the entry that logs the bound of the clock's lag later
+        self.operations = 0  # the number of operations applied
+        self.is_disk_lost = False  # the log takes no entries because its files are lost, not because the disk is full
         self.evict: Callable[[Batch], None] = lambda batch: None  # `Eviction` sets it
         self.clustering = Clustering(config, log, dbs)
 
@@ -73,7 +73,8 @@ class Batches:
         steps = self.clustering.due_bytes(batch)
         if not (batch.count or batch.force or steps or log.wants_value()) or not log.may_propose():
             return False
-        if log.applied() < self._lag_at:  # a master that takes over a later write must have applied the bound
+        # Writes wait until the bound of the clock's lag is applied: a master that takes them over must know that bound.
+        if log.applied() < self._lag_at:
             return False
         flying, size = log.in_flight()
         if flying and size + VALUE_BYTES + len(batch.body) + steps > FLIGHT_BYTES_MAX:
@@ -83,7 +84,8 @@ class Batches:
         if opens_at is None or clock.now < opens_at:
             self.seal_at = opens_at or 0
             return False
-        if (batch.count or batch.force) and self.is_disk_full(left=0):  # it has filled up since then
+        # The disk may have filled up since the batch's writes were admitted.
+        if (batch.count or batch.force) and self.is_disk_full(left=0):
             self.fail_open(DISK_FULL)
             return False
         self.evict(batch)
@@ -104,11 +106,14 @@ class Batches:
         return True
 
     def await_drain(self) -> None:
-        """Note that scripts wait for the entries in flight, and so the open batch does, whatever the window allows."""
+        """Note that scripts wait for the entries in flight. So does the open batch, whatever the window allows."""
         self.seal_at, self._spares_until = 0, self.clock.now + SCRIPTS_PACE_US
 
     def log_lag(self) -> None:
-        """Propose the bound that the epoch's entry lacks, once the cell has its level, as a new one soon has."""
+        """Propose the bound of the clock's lag, once the cell has reached LEVEL_LAG.
+
+        The epoch's entry lacks that bound if the epoch began at a lower level, as it does in a new cell.
+        """
         log, clock = self.log, self.clock
         if not self._owes_lag or log.level() < LEVEL_LAG or not log.may_propose() or log.is_paused():
             return
@@ -146,7 +151,10 @@ class Batches:
 
     # --- applying
     def apply(self, instance: int, value: bytes) -> None:
-        """Apply a chosen log entry; a batch of another epoch has no effect but to end this one."""
+        """Apply a chosen log entry.
+
+        A batch of another epoch is skipped, and from LEVEL_PRIMARY_ORDER on ends the epoch.
+        """
         header, clock, dbs = value_header(value), self.clock, self.dbs
         if header.kind == EPOCH:
             dbs.shared.least_ms = clock.time_ms + SHOWN_AHEAD_MS
@@ -170,7 +178,7 @@ class Batches:
                 publish, dbs.publish = dbs.publish, self.replies.messages.take_logged
                 self._applier.apply(value, clock.time_ms)
                 dbs.publish = publish
-        elif dbs.level >= LEVEL_PRIMARY_ORDER:  # it may have displaced a batch, on which later ones rely
+        elif dbs.level >= LEVEL_PRIMARY_ORDER:  # a no-op or stale batch may displace one that later batches need
             dbs.shared.epoch += 1
         dbs.expire_fields()
         if batch is not None:
@@ -179,7 +187,8 @@ class Batches:
         self.log.note_work(dbs.handled)
 
     def _apply_at_witness(self, value: bytes) -> None:
-        # A witness needs only the users, the settings beside them, and the offset of the clock in its promises.
+        # A witness keeps no keys. It applies only the users, the settings stored with them, and the clock offset, which
+        # its promises need.
         for at in op_places(value, VALUE_BYTES):
             if op_code(value, at) == OP_CLOCK or op_has(value[at : at + op_size(value, at)], SETS_TABLE):
                 run(self.dbs, value, at, self.clock.time_ms, 2, None)
@@ -190,7 +199,9 @@ class Batches:
         self.opened, features, lag_ms = epoch_fields(payload)
         if features & FEATURE_VERSIONS:
             self.dbs.count_versions()
-        shared.stamp += lag_ms > 0 and shared.stamp > 0  # it is a write: a snapshot under way goes by the stamp
+        # Storing the lag is a write, so it needs a new stamp: a snapshot under way tells new data from old by the
+        # stamp.
+        shared.stamp += lag_ms > 0 and shared.stamp > 0
         self.dbs.store_lag(lag_ms)
         if self.dbs.level < LEVEL_WATCHES:
             shared.created.begin(shared.stamp)
@@ -202,7 +213,7 @@ class Batches:
         at, replies = VALUE_BYTES, self.replies
         for kind, client, command, data in batch.hooks:
             if kind == WRITE_HOOK:
-                client.round = 0  # no other master has come between the client's earlier reads and this entry
+                client.round = 0  # this entry proves that no other master came after the client's earlier reads
                 replies.execute(client, command, value, at, data, self.clock.time_ms)
                 at += op_size(value, at)
             elif kind == LITERAL_HOOK:
@@ -212,7 +223,7 @@ class Batches:
                 at = self._apply_script(client, command, data, value, at)
             elif not self.log.serving() and (kind == LATE_READ_HOOK or op_has(data, PUBLISHES)):
                 client.write(ERR_NOT_DONE[MASTER_CHANGED])  # another master may have newer values, or later messages
-            else:  # the same may hold for a late read, if the lease has ended
+            else:  # a late read's reply is held for a check of the lease, which may have ended
                 replies.read(client, command, data, self.clock.time_ms, hold=kind == LATE_READ_HOOK, is_late=True)
             client.pending -= 1
             replies.wake(client)
@@ -221,7 +232,7 @@ class Batches:
             at += op_size(value, at)
 
     def _apply_script(self, client: Client, command: str, data: bytes, value: bytes, at: int) -> int:
-        # Returns where the script's writes end.
+        # Apply a script's writes and send its reply. Return the offset in `value` at which these writes end.
         end, reply = at + int.from_bytes(data[:4], "little"), data[4:]
         is_tracked = client.marks & MARK_TRACKED and at < end
         if is_tracked:
@@ -236,7 +247,7 @@ class Batches:
 
     # --- failures
     def _fail(self, batch: Batch) -> None:
-        # Another entry was chosen for its instance, so it was definitely not applied.
+        # Fail a batch whose instance went to another entry, or whose epoch has ended: it was definitely not applied.
         for kind, client, _, data in batch.hooks:
             client.write(data if kind == LITERAL_HOOK else ERR_NOT_DONE[MASTER_CHANGED])
             client.pending -= 1
@@ -254,7 +265,8 @@ class Batches:
             client.pending -= 1
             if kind in (WRITE_HOOK, SCRIPT_HOOK) and client.writes:
                 client.writes -= 1
-            self.replies.let_go(client)  # in place of an error, at which many clients give up
+            # A dismissed client is disconnected instead of getting an error, at which many clients give up.
+            self.replies.let_go(client)
         for kind, client, command, data in batch.hooks:
             reply = data if kind == LITERAL_HOOK else error
             if reason == DISK_FULL and kind == READ_HOOK:
@@ -270,12 +282,15 @@ class Batches:
         if client.pending and last is not None:
             last.hook(LATE_READ_HOOK, client, command, data)
         elif reads_expired(self.dbs, data, 0, self.clock.master_ms()):
-            client.write(self.disk_error())  # its key has expired, and the log time can't advance
+            client.write(self.disk_error())  # the read's key has expired, and the log time can't advance
         else:
             self.replies.read(client, command, data, self.clock.shown_ms(), hold=True, is_late=True)
 
     def time_out(self, limit: int) -> None:
-        """Answer the clients of batches older than `limit` us. Those in flight can still be chosen."""
+        """Answer the clients that have waited for `limit` us.
+
+        A batch in flight can still be chosen afterwards; the open batch is dropped.
+        """
         self.is_stalled, self._awaited = self.log.applied() < self._awaited, self.log.proposed()
         for instance in sorted(self.in_flight):
             if self.clock.now - self.in_flight[instance].sealed_us > limit:
@@ -294,5 +309,6 @@ class Batches:
             self.fail_open(TIMED_OUT)
 
     def _overdue_in(self, batch: Batch, limit: int) -> list[Client]:
-        # The wait before the batch counts, too. But while the log advances, an outcome is nearer than an error.
+        # A request's wait for admission counts towards its timeout, but only while the log is stalled. Otherwise the
+        # outcome is near, and more useful than an error.
         return [client for client, since in batch.waits if self.is_stalled and self.clock.now - since > limit]

@@ -1,11 +1,11 @@
 """Parse requests, and pass them through their stages, one after the other on each connection.
 
 The stages are, in order: rights, CLIENT PAUSE, blocking try, level, stop or hand-over, cluster, and then route, read,
-script or write. Each one goes on, ends the request, or parks it with a reason. A parked request begins again at the
-first one.
+script or write. Each stage passes the request on, ends it, or parks it with a reason. A parked request begins again at
+the first stage.
 
-A request is answered at once only if no earlier one is outstanding. Otherwise its reply is a hook in the batch of the
-outstanding ones, which runs when that batch is applied.
+A request is answered at once only if no earlier one of its connection is outstanding. Otherwise its reply is deferred:
+it becomes a hook, which runs when the batch of the outstanding requests is applied.
 """
 
 from collections import deque
@@ -56,11 +56,11 @@ from .transaction import Transactions
 
 ERR_NOT_HERE = b"-ERR this command is not forwarded\r\n"
 
-_UNFOLDING = "fpl.multiop", "fpl.session", "debug"  # see WORK_REFUSED
+_UNFOLDING = "fpl.multiop", "fpl.session", "debug"  # commands whose operation may far exceed the request's size
 
 
 def _looks_up(client: Client) -> bool:
-    # Whether a try of the request may have looked up its keys.
+    # Whether an attempt to execute the request may have looked up its keys.
     return bool(client.needs & NEEDS_OUTCOME) or client.kind == READ and not client.needs
 
 
@@ -77,12 +77,12 @@ class Requests:
         self.follower_reads, self.access, self.held = follower_reads, access, held
         self.tap, self.postponing, self.blocking = tap, postponing, blocking
         blocking.execute_once = self._submit
-        self.calls: deque[Client] = deque()  # the driver answers their requests
-        self.call_work = 0  # for these requests, since the last turn
+        self.calls: deque[Client] = deque()  # clients whose request the driver must answer
+        self.call_work = 0  # work units for the driver's answers since the last turn
         self.is_stopping = False  # requests about data are refused
 
     def run(self, client: Client) -> None:
-        """Execute a client's requests until there are no more, one has to wait, or it is the turn of other clients."""
+        """Execute a client's requests until all are done, one has to wait, or the turn's work budget is spent."""
         if not machine.connection_hears(client):
             return
         self.scheduler.charge(WORK_TRY)
@@ -90,11 +90,13 @@ class Requests:
         if machine.connection_turn(client):
             self.clients.touch(client)
         while client.connection == machine.CONNECTION_OPEN:
-            if self.scheduler.is_busy() and client.waiter is None:  # a waiter must keep its place
+            # A blocked client (BLPOP and the like) never yields, or it would lose its place in the line for a key.
+            if self.scheduler.is_busy() and client.waiter is None:
                 machine.connection_busy(client)
                 self.scheduler.queue(client)
                 break
-            if client.unread_bytes() > OUTPUT_BYTES_MAX and client.waiter is None:  # a waiter holds up its lines
+            # Unread replies stop a client, unless it is blocked: that would hold up the line for its keys.
+            if client.unread_bytes() > OUTPUT_BYTES_MAX and client.waiter is None:
                 machine.connection_untaken(client)
                 break
             fresh = client.kind == NOTHING
@@ -106,11 +108,11 @@ class Requests:
             if not self._execute(client):
                 if fresh:
                     client.stuck_at = self.tap.clock.now
-                if fresh or _looks_up(client):  # parsing it, or looking up its keys, was work, too
+                if fresh or _looks_up(client):  # a request that must wait has still cost parsing or lookups
                     self._charge(client, 0)
                 machine.connection_stuck(client)
                 break
-            scans = _looks_up(client) and takes_long(client.data)  # values that are not in its reply
+            scans = _looks_up(client) and takes_long(client.data)  # a read may scan values without returning them
             handled = len(client.output) - replied + (read_work(self.dbs, client.data) if scans else 0)
             self.tap.take(client, self._charge(client, handled), replied, fresh)
             client.kind = NOTHING
@@ -122,9 +124,10 @@ class Requests:
 
     def _charge(self, client: Client, replied: int) -> int:
         is_copied = client.kind == WRITE and not client.needs
-        size = max(client.consumed, len(client.data) if is_copied else 0)  # RESTORE may unpack to more
+        # A write's operation may be longer than its request, since RESTORE unpacks its payload.
+        size = max(client.consumed, len(client.data) if is_copied else 0)
         work = WORK_REQUEST + WORK_ARGUMENT * len(client.parser.args) + size + replied
-        work += WORK_HEAVY * bool(client.needs & NEEDS_LONG_STEP)  # so that it is timed
+        work += WORK_HEAVY * bool(client.needs & NEEDS_LONG_STEP)  # the latency statistics always time heavy work
         self.scheduler.charge(work)
         self.scheduler.heaviest = max(self.scheduler.heaviest, work)
         return work
@@ -153,7 +156,7 @@ class Requests:
         if status == TOO_LARGE:
             client.command = ""
             self.admission.admit_request(client, oversized=True)
-            if client.packs and parser.skipped == FORWARDED_EXEC:  # like any EXEC, it ends the watches
+            if client.packs and parser.skipped == FORWARDED_EXEC:  # even an oversized EXEC ends the watches
                 client.kind = UNWATCH
         elif not client.packs or not (self.transactions.unpack(client) or echoes.take(client)):
             client.kind, client.data = encode(parser.args, client.resp, parser.value_bytes_max, client.database)
@@ -173,7 +176,7 @@ class Requests:
             if client.is_guarded and not self.access.admit(client):
                 rejected = True
             elif self.admission.admit_request(client) and not is_plain:
-                if client.kind == WRITE:  # its operation may be much longer than the request
+                if client.kind == WRITE:  # a write's operation may be much longer than its request
                     self.scheduler.charge(len(client.data))
                 rejected = not self.transactions.take(client)
             if client.marks:
@@ -191,11 +194,11 @@ class Requests:
     def _needs_of(self, operation: bytes) -> int:
         needs = NEEDS_LEVEL * (op_level(operation) > self.log.level_served())
         if op_code(operation, 0) == OP_SESSION and not is_repeatable(operation):
-            needs |= NEEDS_COPIES  # its reply is logged
+            needs |= NEEDS_COPIES  # replicas would compute different replies, so the master logs its own
         return needs | NEEDS_SCRIPT * op_has(operation, SCRIPTS) | NEEDS_TRIES * may_block(operation)
 
     def _end_input(self, client: Client, last_reply: bytes) -> None:
-        # Reads no more requests: the connection ends when all earlier ones are answered.
+        # Read no more requests. The connection ends when all earlier ones are answered.
         client.input.clear()
         client.parser.forget()
         client.last_reply = last_reply
@@ -204,7 +207,8 @@ class Requests:
     # --- the stages. Each returns False if the request has to wait
     def _execute(self, client: Client) -> bool:
         client.waits = WAITS_REPLIES
-        if client.waiter is None:  # a waiter passes these two before each try
+        # A blocked client gets these two checks before each of its tries instead.
+        if client.waiter is None:
             if client.is_unchecked:
                 self.access.check_again(client)
             if self.postponing.mode and self.postponing.takes(client):
@@ -212,7 +216,7 @@ class Requests:
         if client.kind not in (READ, WRITE, WATCH):
             return self._execute_without_data(client)
         if client.needs & NEEDS_TRIES:
-            return self.blocking.execute(client)  # each try is submitted
+            return self.blocking.execute(client)  # it calls `_submit` for each try
         if client.needs & NEEDS_OUTCOME:
             return self._exec_for_outcome(client)
         return self._submit(client)
@@ -235,16 +239,17 @@ class Requests:
         if not self._dispatch(client):
             return False
         if client.kind == WRITE or client.needs & NEEDS_COPIES:
-            client.writes += not machine.connection_quiet(client)  # one with its reply was refused, or has only read
+            # A write that is answered at once was refused or has only read, so it does not count as having an effect.
+            client.writes += not machine.connection_quiet(client)
         elif op_has(client.data, PUBLISHES):
             client.writes += 1
         return True
 
     def _check_level(self, client: Client) -> bool | None:
-        # Returns None if the request goes on. Each try decides again, since the master may change meanwhile.
+        # Return None if the request may go on. Each attempt checks again, since the master may have changed.
         level = op_level(client.data)
         if level <= self.log.level_served():
-            client.needs &= ~NEEDS_LEVEL  # a level that is reached stays
+            client.needs &= ~NEEDS_LEVEL  # a cell's level never falls
             return None
         verdict = self.admission.admit_level(client, level)
         if verdict == LEVEL_PASSED_ON:
@@ -287,31 +292,34 @@ class Requests:
         return self.admission.route(client)
 
     def _refuse_stopping(self, client: Client) -> bool:
-        # A client that reads no error learns of the stop only by the end of its connection.
+        # A client that ignores its replies can learn of the stop only from the end of its connection.
         if not client.ignores_replies or client.waiter is not None:  # `Blocking` closes the connections of waiters
             return self.admission.refuse(client, stopping_error(client))
-        if machine.connection_quiet(client):  # else its replies give it a turn
+        if machine.connection_quiet(client):  # otherwise its outstanding replies wake the client later
             self.replies.close(client, CLOSED)
         return False
 
     def _takes_marked(self, client: Client) -> bool:
-        # A marked stream belongs to one mastership. It ends in place of an error: its origin will ask the next master.
+        # Whether to execute a request of a marked forwarding stream (marks.py). Such a stream belongs to one
+        # mastership. After that, close it instead of replying with an error, so that the follower asks the next master.
         is_current = self.admission.batches.opened <= client.stream.number
         if not self.is_stopping and (self.log.opening() or self.log.serving() and is_current):
             return True
-        if machine.connection_quiet(client):  # else its replies give it a turn
-            client.stream.is_refused = client.sending != machine.SENDING_HELD  # such replies are dropped
+        if machine.connection_quiet(client):  # otherwise its outstanding replies wake the client later
+            # A close drops held replies. Then the follower must not conclude that its unanswered requests never began.
+            client.stream.is_refused = client.sending != machine.SENDING_HELD
             self.replies.close(client, MASTER_CHANGED)
         return False
 
     def _exec_for_outcome(self, client: Client) -> bool:
-        # Waits for the outcome of a transaction. Its late notes depend on that, or the next request's database does.
+        # Execute a transaction, and return False until its outcome is known. The outcome decides whether the driver
+        # runs the transaction's other commands (its late notes), and which database the next request uses.
         sent = True
         if machine.connection_depart(client):
             sent = self._submit(client)
             self.scheduler.charge(len(client.data) if sent else 0)
         if client.queue.is_withheld and client.sending == machine.SENDING_HELD:
-            return False  # its tests may have seen stale data; the lease check gives it a turn
+            return False  # the WATCH tests may have seen stale data; the lease check wakes the client
         what = machine.connection_follow(client)
         if what & machine.DO_SELECT:
             client.database = client.queue.next
