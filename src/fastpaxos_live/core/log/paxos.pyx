@@ -399,11 +399,6 @@ cdef inline uint64_t log_proposed(Log *log) noexcept nogil:
     return log.machines.reign.proposed
 
 
-cdef inline const Buf *log_value_in_flight(Log *log, uint64_t instance) noexcept nogil:
-    # Return what this master has proposed at an instance that is not applied yet.
-    return &entries_get(log, instance).value
-
-
 cdef uint64_t log_highest(Log *log) noexcept nogil:
     # Return the last instance that this replica has accepted or learned.
     return log.entries.highest

@@ -42,7 +42,7 @@ cdef bint local_is_strict(ReplicaState *replica) noexcept nogil:
     if not local.syncs or not replica_serving(replica):
         return False
     local.searched = u64_max(local.searched, log_applied(log))
-    while local.searched < log_proposed(log) and not local_has_table(log_value_in_flight(log, local.searched + 1)):
+    while local.searched < log_proposed(log) and not local_has_table(log_value(log, local.searched + 1)):
         local.searched += 1
     return local.searched >= log_proposed(log)
 

@@ -437,10 +437,6 @@ class PaxosLog:
         """Return the last instance that this master proposed."""
         return self.reign.proposed
 
-    def value_in_flight(self, instance: int) -> bytes:
-        """Return what this master has proposed at an instance that is not applied yet."""
-        return self.entries.get(instance).value
-
     def highest(self) -> int:
         return self.entries.highest
 

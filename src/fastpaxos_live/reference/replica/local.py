@@ -63,7 +63,7 @@ class Local:
         if not self.syncs or log is None or not log.serving():
             return False
         self.searched = max(self.searched, log.applied())
-        while self.searched < log.proposed() and not _has_table(log.value_in_flight(self.searched + 1)):
+        while self.searched < log.proposed() and not _has_table(log.value(self.searched + 1)):
             self.searched += 1
         return self.searched >= log.proposed()
 
