@@ -35,7 +35,18 @@ GENERATED = re.compile(r"^(<!-- generated: (.+) -->\n)(?:.*\n)*?(?=<!-- end -->$
 WIDTH = 120
 CHOICES_MAX = 4  # an option with more shows its name instead
 MAIN_BENCHMARKS = ("sweep", "profile")
-OTHER_BENCHMARKS = ("table1", "capture", "workloads", "load", "report", "beside", "peers", "outage")
+GUIDES = {  # these pages say all that --help says below a command's summary, so the reference links to them instead
+    "serve": "operate/deploy.md", "proxy": "develop/proxy.md", "status": "operate/health.md",
+    "doctor": "operate/health.md#doctor", "profile": "measure/profile.md#profiling-a-running-cell",
+    "config": "operate/configure.md#settings-of-the-cell", "member": "operate/members.md",
+    "cluster": "operate/cluster.md#growing-and-shrinking", "upgrade": "operate/upgrade.md",
+    "cert": "operate/tls.md#more-certificates", "secret": "operate/security.md#changing-the-secret",
+    "import": "operate/export.md#import", "compare": "operate/export.md#compare", "backup": "operate/backup.md",
+    "archive": "operate/archive.md", "restore": "operate/restore.md", "undo": "operate/undo.md",
+    "deletions": "operate/undo.md#finding-the-mistake", "recover": "operate/recover.md#a-majority-lost-its-data",
+    "bench": "measure/compare.md", "bench sweep": "measure/tune.md", "bench profile": "measure/profile.md",
+}
+SIBLINGS = {"compare": "import"}  # the first refers to the second for the options that only they share
 FOR_DEVELOPERS = ("sim", "check")  # the page leaves their options to `help`
 SAID_ONCE = {  # phrases of --help that the page explains under "Reaching a cell" and "Input formats"
     r" Seconds, or as in 500ms or 2m\.": "",
@@ -68,9 +79,9 @@ def paragraph(text: str, bullet: str = "") -> str:
 
 
 WRITES_WITHOUT_FLAG = {"exec", "eval", "evalsha", "fcall", "script|load", "script|flush", "fpl.stopchanges"}
-UNLIKE_REDIS = (  # their summaries say what differences.md does not
-    "asking", "bgrewriteaof", "bgsave", "client|pause", "config|rewrite", "memory|malloc-stats", "memory|purge",
-    "module|load", "monitor", "replconf", "save", "shutdown", "sync")
+UNLIKE_REDIS = (  # their summaries say what differences.md and tools.md do not
+    "asking", "bgrewriteaof", "bgsave", "config|rewrite", "memory|malloc-stats", "memory|purge", "module|load",
+    "replconf", "save", "sync")
 
 
 def requests() -> dict[str, tuple[Command, Command]]:
@@ -185,15 +196,21 @@ def described(commands: dict[str, Any], prefix: str, common_title: str, common_m
             most_used.setdefault(short_name(row), row)
     common = {row: name for name, row in most_used.items()}
     anchor = common_title.lower().replace(" ", "-")
+    is_universal = common_min == len(commands)
     sections = [f"## {common_title}\n\n{parameters(common)}"]
     for name, command in commands.items():
         summary, *details = map(paragraph, command.help.split("\n\n"))
         example = next((line for line in (command.epilog or "").splitlines() if " " in line), "")
-        shared = ", ".join(f"`{common[row]}`" for row in rows[name] if row in common)
+        if guide := GUIDES.get(prefix + name):
+            summary, details = paragraph(f"{summary} [Details](../{guide})."), []
+        shared = "" if is_universal else ", ".join(f"`{common[row]}`" for row in rows[name] if row in common)
+        own, sibling = [row for row in rows[name] if row not in common], SIBLINGS.get(name, "")
+        same = [row for row in own if row in rows.get(sibling, ())]
         sections += [
             f"## {prefix}{name}\n", summary, example and f"    fastpaxos-live {prefix}{example}\n", *details,
             name in FOR_DEVELOPERS and f"`fastpaxos-live help {name}` shows the options.\n",
-            parameters(row for row in rows[name] if row not in common),
+            parameters(row for row in own if row not in same),
+            same and paragraph(f"As for [{sibling}](#{sibling}): {', '.join(f'`{short_name(row)}`' for row in same)}."),
             shared and paragraph(f"[Common](#{anchor}): {shared}."),
         ]
     return "\n".join(filter(None, sections))
@@ -205,14 +222,9 @@ def cli() -> str:
 
 
 def benchmarks() -> str:
-    """Return the reference of `fastpaxos-live bench`: the options for tuning, and a line for users' other commands."""
+    """Return the reference of the commands of `fastpaxos-live bench` that are for tuning."""
     commands = typer.main.get_command(bench).commands
-    full = described({name: commands[name] for name in MAIN_BENCHMARKS}, "bench ", "Options of bench", 2)
-    others = [(f"`{name}`", "", commands[name].help.splitlines()[0]) for name in OTHER_BENCHMARKS]
-    introduction = paragraph(
-        "`fastpaxos-live help bench NAME` shows their options, and `fastpaxos-live bench --all` lists those for "
-        "developers, too.")
-    return f"{full}\n## Other benchmarks\n\n{introduction}\n{parameters(others)}"
+    return described({name: commands[name] for name in MAIN_BENCHMARKS}, "bench ", "Options of sweep and profile", 2)
 
 
 def amount(key: str, number: int) -> str:
@@ -234,7 +246,7 @@ def setting(row: Setting) -> str:
         values = f"The default is `{json.dumps(field.default)}`."
     else:
         default, least, most = (amount(key, number) for number in (field.default, meta.ge, meta.le))
-        values = f"The default is {default}, and the range is {least} to {most}."
+        values = f"The default is {default} (range: {least} to {most})."
         if meta.le >= INT_MAX and row.table == "redis":  # these bounds are only those of a type
             values = f"The default is {default}."
     tool = "`config set`" if row.use.is_for_operators else "CONFIG"
