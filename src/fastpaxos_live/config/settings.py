@@ -205,12 +205,12 @@ class Lease(Struct, frozen=True):
         "this long, or for the master's `replica_ms` if that is longer. After a start, a replica also waits this long "
         "before it votes. You can change it one replica at a time.")] = 250
     master_ms: Annotated[int, _within(
-        10, 600_000, "How long the master relies on its lease, and so answers reads without asking the others. It must "
-        "be shorter than `replica_ms`, so that the rate of each clock may be off by 2.5 %.")] = 225
+        10, 600_000, "How long the master relies on its lease. It must be shorter than `replica_ms`, so that the rate "
+        "of each clock may be off by 2.5 %.")] = 225
     election_timeout_ms: Annotated[int, _within(
         1, LEASE_MS_MAX, "How long the master may be silent before the others replace it. They always wait at least "
-        "`replica_ms`. A master that hears from no majority resigns after twice this time. With "
-        "[large values](limits.md#large-values), the default is 2 s.",
+        "`replica_ms`. A master that hears from no majority resigns after twice this time. "
+        "[Large values](limits.md#large-values) raise the default to 2 s.",
     )] = 600
     heartbeat_ms: Annotated[int, _within(
         1, 60_000, "How often the master sends a heartbeat, which renews its lease. The interval may be at most half "
