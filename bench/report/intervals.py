@@ -1,6 +1,7 @@
 """Intervals for figures that were measured in rounds, and for their ratios.
 
 A round is one measurement of each setting. Noise multiplies, so all of this works on logarithms.
+With enough rounds, the extreme ratios are trimmed, or one stall could hide a real difference.
 """
 
 import math

@@ -1,4 +1,7 @@
-"""`commands --saturated --cores N`: what each way to use a large machine could reach, from times on this one."""
+"""`commands --saturated --cores N`: what each way to use a large machine could reach, from times on this one.
+
+Its servers are fresh and have no collections, so its times can be well below those of `--saturated` alone.
+"""
 
 from collections.abc import Sequence
 from contextlib import ExitStack

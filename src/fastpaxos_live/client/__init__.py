@@ -9,7 +9,8 @@ reply. Each request in flight has its own session: threads and tasks may share a
 requests are in flight (100), and the others wait, so a client has no more sessions than that.
 
 What no session can take is sent as redis-py sends it, and again only if it was certainly not executed: a
-transaction with WATCH, and a pipeline that can't be one MultiOp in a session, such as one of `incr` and `ttl`.
+pipeline that can't be one MultiOp in a session, such as one with `info`, and a transaction with WATCH in a cluster, at
+a follower or below level 8.
 
 It also follows changes of members: while it is in use, it asks for their addresses once a second, and whenever another
 replica begins to answer it.

@@ -170,7 +170,8 @@ cell_section = Section(
     Field(
         "users_without_backup",
         lambda v: ",".join(f"{quote_from_bytes(name)}=sync" for name in v.without_backup()) or None,
-        "Up to eight users that may read all data, but lack [a right for a backup](../operate/security.md#own-commands), "
+        "Up to eight users that may read all data, but lack [a right for a "
+        "backup](../operate/security.md#own-commands), "
         "as `name=right`. Names are encoded as in a URL. Without such a user, the field is absent.",
     ),
     Field(

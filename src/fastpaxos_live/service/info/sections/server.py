@@ -150,7 +150,7 @@ cpu_section = Section(
     Field(
         "io_uring_operations",
         lambda v: v.io_threads.ring_jobs,
-        "Reads and sends that were made in that way.",
+        "Reads and sends that were made through io_uring.",
         metric="fastpaxos_io_uring_operations_total",
     ),
 )
