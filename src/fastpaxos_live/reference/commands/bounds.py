@@ -21,6 +21,10 @@ In `handled_bytes`, the parts of a MultiOp count as follows:
   count about 2 KiB each; that holds for values of 256 MiB in all, until a part replaces or removes the value.
 * KEYS, and SORT with a pattern of keys, count 16 MiB; SCAN counts 1 MiB, and RANDOMKEY 64 KiB.
 * Members of collections count as weights.py says.
+
+A stored entry counts by the rules of its own level. Below level 7, the 256 MiB for further changes are 64 MiB. Below
+level 6, a part that reads only some of a value counts 1/16 of all of it, and no template counts. Below level 3, the
+words of a GEOSEARCH add nothing. At level 1, each change of a value counts like the first.
 """
 
 from collections.abc import Callable, Iterable, Sequence
