@@ -275,3 +275,11 @@ def test_hosts_without_the_secret_do_not_displace_a_named_refusal():
     assert refusals.recent()[0].name == "dd"
     refusals.clear("dd", f"host{number}")
     assert len(refusals.recent()) == REFUSALS_MAX - 2
+
+
+def test_the_log_has_a_row_for_each_peer_that_the_roster_hears_of(side):
+    """The host looks its peers up in the log's lists, also before they connect and before their entry arrives."""
+    lagging, ahead = side(2, "b", "a b c"), side(1, "a", "a b c", "a b c +d +e", instance=9)
+    meet(ahead, lagging)
+    assert lagging.roster.peers == [1, 3, 4, 5]
+    assert [lagging.replica.levels().peers[id] for id in (4, 5)] == [0, 0]

@@ -472,10 +472,12 @@ class Roster:
             taken = {seat.peer for seat in self.seats.values()}
             left = (each for each in (*self.former, *before) if each not in taken)
             self.former = [*dict.fromkeys(left)][-_FORMER_MAX:]
+        # The log's lists by id grow when it meets a peer, and the host looks up each of its peers there.
+        unmet = self.reachable.keys() - {self._own, *self.peers}
         self.peers[:] = [id for id in self.reachable if id != self._own]
         self._data_dir.alone = not self.peers
         witnesses = frozenset(id for id, seat in self.reachable.items() if seat.name in self.witnesses)
-        for id in witnesses ^ self.witness_ids:
+        for id in sorted(unmet | witnesses ^ self.witness_ids):
             self._log.meet_witness(id, id in witnesses)
         self.witness_ids = witnesses
         if self._published != (state := (self.reachable, self.known, self.is_dismissed, self._parted, witnesses)):
