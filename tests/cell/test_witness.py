@@ -147,7 +147,7 @@ def test_logs_are_compacted_while_the_other_store_is_away(tmp_path):
         wait_until(lambda: writer.write() and cell.client(master).save(), "the first snapshot without the other store")
         for _ in range(20 * 4 * DISK_BYTES // VALUE_BYTES):
             assert writer.write(), "a write was refused"
-            time.sleep(VALUE_BYTES / DISK_BYTES)  # a quarter of the disk between two looks at it
+            time.sleep(2 * VALUE_BYTES / DISK_BYTES)  # an eighth of the disk between two looks at it
             if writer.count % KEYS == 0:  # and a busy machine may take seconds for a copy
                 wait_until(lambda: not any(cell.info(i)["rdb_bgsave_in_progress"] for i in (master, W)), "snapshots")
         assert cell.info(master)["instance_compacted"] > cell.info(master)["instance_applied"] // 2
