@@ -4,6 +4,7 @@ import json
 import re
 import signal
 import subprocess
+import sys
 from pathlib import Path
 
 import pytest
@@ -186,12 +187,22 @@ def allowed_calls(group: str) -> set[str]:
     return {call for name in names for call in (allowed_calls(name) if name.startswith("@") else [name])}
 
 
+# What systemd does for MemoryDenyWriteExecute, from Linux 6.3 on.
+DENY_WRITE_EXECUTE = """
+import ctypes, os, sys
+PR_SET_MDWE, PR_MDWE_REFUSE_EXEC_GAIN = 65, 1
+ctypes.CDLL(None).prctl(PR_SET_MDWE, *map(ctypes.c_ulong, (PR_MDWE_REFUSE_EXEC_GAIN, 0, 0, 0)))
+os.execv(sys.argv[1], sys.argv[1:])
+"""
+
+
 def test_a_replica_does_nothing_that_the_unit_forbids(site: Site) -> None:
     """It rebuilds from a snapshot, serves, sends a backup and stops, under a trace."""
     unit, db2, service = Unit((DEPLOY / "fastpaxos.service").read_text()), site.machines["db2"], site.services["db2"]
     allowed = allowed_calls(unit.get("SystemCallFilter"))
     db2.run("install -o fastpaxos /dev/null /run/trace")
-    service.wrapper = [require_tool("strace"), "--daemonize", "--follow-forks", "--output=/run/trace"]
+    service.wrapper = [sys.executable, "-c", DENY_WRITE_EXECUTE]
+    service.wrapper += [require_tool("strace"), "--daemonize", "--follow-forks", "--output=/run/trace"]
     for key in ("second", "third"):  # after two snapshots, the log's beginning is gone
         site.write(key)
         assert site.ask("db1", "SAVE") and site.ask("db3", "SAVE")
@@ -206,7 +217,8 @@ def test_a_replica_does_nothing_that_the_unit_forbids(site: Site) -> None:
     calls = set(re.findall(r"^\d+ +(\w+)\(", trace, re.M))
     assert "fdatasync" in calls and calls <= allowed
     assert set(re.findall(r" socket\((\w+)", trace)) <= set(unit.all("RestrictAddressFamilies"))
-    assert re.findall(r".*(?:mmap\(.*PROT_WRITE\|PROT_EXEC|mprotect\(.*PROT_EXEC).*", trace) == []
+    # Some builds of libffi try such a mapping when ctypes is imported, and do without it.
+    assert re.findall(r".*(?:mmap\(.*PROT_WRITE\|PROT_EXEC|mprotect\(.*PROT_EXEC).* = 0.*", trace) == []
     assert re.findall(r".*EROFS.*", re.sub(r".*__pycache__.*", "", trace)) == []
 
 
