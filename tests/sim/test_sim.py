@@ -44,9 +44,9 @@ SPARSE = {
 consumers wait, as do all clients while members are missing, or after all machines have crashed."""
 SEEDS_OF = {
     "bulk": range(0, 3), "backpressure": range(0, 2), "large": range(0, 3), "disk": range(0, 80),
-    "majority_loss": range(0, 80),
+    "majority_loss": range(0, 80), "hang": range(0, 30),
 }  # fmt: skip
-"""Few seeds for plans that move many megabytes, many for those that have much to damage."""
+"""Few seeds for plans that move many megabytes, many for those that have much to damage, or a rare row."""
 FAULTS_MEAN = 10
 FEW_FAULTS = {
     "disk_full": 1, "hang": 4, "large": 4, "stale_master": 5, "distant": 1, "small_disk": 4, "divergence": 3,

@@ -291,6 +291,8 @@ class Network:
             return Excuse.DAMAGED_HANDSHAKE
         if other.damage or other.is_non_voting():
             return Excuse.DAMAGED_PEER  # the end of its last connection may not have been noticed, either
+        if self.world.now < node.paused_until and node.replica.is_taken(other.replica_id, other.data_dir.meta.disk_id):
+            return Excuse.DAMAGED_PEER  # the peer has rebuilt during the pause, which hides the end of that connection
         if node.data_dir.meta.generation < other.data_dir.meta.generation:
             return Excuse.RECOVERED_PEER
         if node.machine.was_removed or other.machine.was_removed:
