@@ -522,7 +522,7 @@ def _watch_master(ctx: FaultContext, node: Node, until: int) -> None:
 
 def _must_stay(ctx: FaultContext, node: Node, epoch: int | None) -> None:
     # No majority can write without this disk, so no other replica could do better, and reads go on.
-    if ctx.world.happened[-1].name == ctx.name and ctx.world.check.views[node.id].reigns != epoch:
+    if ctx.world.check.views[node.id].reigns != epoch:
         raise Violation(f"replica {node.id} left the mastership of epoch {epoch}, though no majority could write")
 
 
