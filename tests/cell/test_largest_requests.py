@@ -17,7 +17,7 @@ from fastpaxos_live.config.settings import Limits
 from fastpaxos_live.spec.limits import VALUE_BYTES_DEFAULT as SIZE
 from fastpaxos_live.spec.limits import VALUE_BYTES_MAX
 from fastpaxos_live.spec.pushes import SUBSCRIPTIONS_MAX
-from fastpaxos_live.testing import LONG_LEASE, Cell, Connection, request
+from fastpaxos_live.testing import LONG_LEASE, Cell, Connection, request, wait_until
 
 pytestmark = [pytest.mark.long, pytest.mark.unforked]
 
@@ -79,6 +79,7 @@ def test_a_hundred_change_no_master_and_fit_into_the_container(tmp_path, kind):
         epoch, (words, reply) = cell.info(master)["epoch"], largest(kind, cell, stack)
         ports, requests = [cell.ports[number % 3 + 1] for number in range(REQUESTS)], [request(*words)] * REQUESTS
         at_once = Counter(reply if one.startswith(reply) else one for one in pool.map(outcome, ports, requests))
+        wait_until(lambda: cell.info(master)["mem_clients_normal"] < MEMORY // SHARE // 4, "the end of those clients")
         in_turn = map(outcome, ports[at_once[reply] :], requests)  # as many as the replicas had no room for
         assert [one for one in in_turn if not one.startswith(reply)] == []
         cell.wait_equal()
