@@ -97,22 +97,35 @@ def test_watch(cell, kind):
         assert done(client.transaction(lambda p: p.multi() or p.incr("n"), "n")) == [2]
 
 
-@pytest.mark.parametrize(("reply", "request_of"), [
-    ([[], [7, -1]], lambda client: client.pipeline().incr("n", 7).ttl("n").execute()),
-    (7, lambda client: client.pipeline(False).incr("n", 7).time().execute()),
-    ([7], lambda client: client.transaction(lambda p: p.multi() or p.incr("n", 7), "n")),
-])  # fmt: skip
-def test_what_has_no_session_is_not_sent_again(cell, reply, request_of):
+def losing(cell, reply):
+    """Return a client whose connection breaks in place of the first such reply, and the replies yet to be lost."""
+    left = [reply]
+
     class Losing(redis.Connection):
         def read_response(self, *args, **options):
-            if (found := super().read_response(*args, **options)) == reply:
+            if (found := super().read_response(*args, **options)) in left:
+                left.clear()
                 raise redis.ConnectionError("lost")
             return found
 
-    with Client(cell.addresses(), connection_class=Losing, retry_on_error=[redis.ConnectionError]) as client:
+    return Client(cell.addresses(), connection_class=Losing, retry_on_error=[redis.ConnectionError]), left
+
+
+def test_what_has_no_session_is_not_sent_again(cell):
+    with losing(cell, 7)[0] as client:
         with pytest.raises(redis.ConnectionError, match="lost"):
-            request_of(client)
+            client.pipeline(False).incr("n", 7).time().execute()
         assert client.get("n") == b"7"
+
+
+@pytest.mark.parametrize(("reply", "request_of"), [
+    ([[], [7, -1]], lambda client: client.pipeline().incr("n", 7).ttl("n").execute()),
+    ([7], lambda client: client.transaction(lambda p: p.multi() or p.incr("n", 7), "n")),
+])  # fmt: skip
+def test_a_transaction_whose_reply_is_lost_is_executed_once(cell, reply, request_of):
+    client, left = losing(cell, reply)
+    with client:
+        assert (request_of(client)[0], client.get("n"), left) == (7, b"7", [])
 
 
 @KINDS
