@@ -108,7 +108,7 @@ cdef void paxos_open(Log *log) noexcept nogil:
     debug_expect(log.machines.reign.state == REIGN_OPENING, b"a mastership must begin with its opening")
     log.noop_wanted = False
     for id in range(1, log.replicas + 1):
-        log.peers[id].voter_heard_at = log.now   # only a master gets replies, so earlier silence means nothing
+        log.peers[id].voter_heard_at = log.now   # count silence from now: voters reply only to a master
         if log.peers[id].clock_known:
             walls[count] = <uint64_t>(log.peers[id].clock_ahead_ms + <int64_t>(log.now // 1000))
             count += 1

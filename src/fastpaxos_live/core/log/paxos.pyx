@@ -50,7 +50,7 @@ cdef struct Log:
     HandOverPause pause             # the pause of requests during a hand-over
     Confirmation confirmation       # the rounds in which a majority confirms that this replica is still master
     SubLeases sub_leases            # the horizons of sub-leases: bounds for the master's clock while they last
-    Serials serials                 # what promises say about published messages
+    Serials serials                 # the serial numbers of published messages, which promises report to a new master
     bint announces_run              # the request of this master's long step has run; its BUSY frames say so
     bint has_heard_run              # another master's last BUSY said that the request of its long step has run
     CatchUp catchup                 # this replica catches up from a peer

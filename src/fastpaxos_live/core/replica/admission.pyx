@@ -325,7 +325,7 @@ cdef inline void batch_append(ReplicaState *replica, Client *c, const WriteBound
 
 
 cdef bint admit_costly(ReplicaState *replica, Client *c) noexcept nogil:
-    # Let a read or write whose bounds are too high run on the copies.
+    # Run a request with too large an estimated cost or reply on scratch copies, like a script, or refuse it.
     debug_expect(not c.request.needs & NEEDS_SCRIPT, b"a script has no bounds")
     if not request_may_use_copies(c):
         return replica_refuse(replica, c, REPLY_ERR_COST)

@@ -369,7 +369,8 @@ cdef void replica_open_epoch(ReplicaState *replica, const char *value, size_t si
         db_count_versions(&replica.dbs)
     if size >= VALUE_BYTES + EPOCH_BYTES_LAGGING:
         memcpy(&lag_ms, value + VALUE_BYTES + EPOCH_BYTES_MAX, sizeof(lag_ms))
-    # Storing the lag is a write, so it needs a new stamp: a snapshot under way tells new data from old by the stamp.
+    # The bound of the log time's lag is stored as a key. That write needs a new stamp, by which a running snapshot
+    # recognizes newer data.
     replica.dbs.shared.stamp += lag_ms > 0
     db_store_lag(&replica.dbs, lag_ms)
     if replica.dbs.level < LEVEL_WATCHES:

@@ -1,8 +1,8 @@
 # Parses requests, and passes them through their stages, one after the other on each connection.
 #
-# The stages are, in order: rights, CLIENT PAUSE, blocking try, level, stop or hand-over, cluster, and then route, read,
-# script or write. Each stage passes the request on, ends it, or parks it with a reason. A parked request begins again
-# at the first stage.
+# The stages are, in order: rights, CLIENT PAUSE, blocking try, level, and stop or hand-over. A follower then routes the
+# request. The master checks it against its cluster, and runs it as a read, script or write. Each stage passes the
+# request on, ends it, or parks it with a reason. A parked request begins again at the first stage.
 #
 # A request is answered at once only if no earlier one of its connection is outstanding. Otherwise its reply is
 # deferred: it becomes a hook, which runs when the batch of the outstanding requests is applied.

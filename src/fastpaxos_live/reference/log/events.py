@@ -163,7 +163,7 @@ class Events:
         elif row == M.ROW_REIGN_BEGIN:
             self.noop_wanted = False
             for peer in self.peers:
-                peer.voter_heard_at = now  # only a master gets replies, so earlier silence means nothing
+                peer.voter_heard_at = now  # count silence from now: voters reply only to a master
             walls = [peer.clock_ahead_ms + now // 1000 for peer in self.peers if peer.clock_known]
             self.host.on_opening(walls, self.members.quorum)
         elif row == M.ROW_MEMBERSHIP_RESUME:
@@ -386,8 +386,8 @@ class Events:
                 peer.links[0].send(data)
 
     def _is_needed(self, m: M.Message, value: bytes) -> bool:
-        # Whether even a full disk must take the entry: a new master can't take over without it, a follower starts
-        # accepting with it, or it has been without a majority for a lease.
+        # Whether a replica must take the entry even with a full disk. It must if a new master needs the entry to take
+        # over, if a follower needs it to start accepting, or if the entry is still not chosen after a lease.
         if m.value == M.SPAN_LOGGED:
             entry = self.entries.get(m.instance)
             is_open = m.instance > self.machines.acceptor.chosen

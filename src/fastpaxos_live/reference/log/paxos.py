@@ -469,7 +469,7 @@ class PaxosLog:
 
     def full(self, size: int = 0, left: int = LEFT_BY_WRITES) -> bool:
         """Return whether this replica, or too many peers, lack space for an entry with `size` bytes of operations."""
-        # `left` is in quarters of `relief_bytes`; halve it, since `is_full` counts its argument twice.
+        # `left` quarters of `relief_bytes` must stay free. Divide by 8, not 4, since `is_full` doubles its argument.
         return self.space.is_full(size + left * self.settings.relief_bytes // 8)
 
     def propose(self, value: bytes) -> None:

@@ -419,7 +419,7 @@ class Admission:
         return self.take_costly(client)
 
     def take_costly(self, client: Client) -> bool:
-        """Let a read or write whose bounds are too high run on the copies."""
+        """Run a request with too large an estimated cost or reply on scratch copies, like a script, or refuse it."""
         if not self._may_use_copies(client):
             return self.refuse(client, ERR_COST)
         client.needs |= NEEDS_COPIES

@@ -106,7 +106,7 @@ class Batches:
         return True
 
     def await_drain(self) -> None:
-        """Note that scripts wait for the entries in flight. So does the open batch, whatever the window allows."""
+        """Hold back the open batch, even if the window has room: a script waits for the entries in flight."""
         self.seal_at, self._spares_until = 0, self.clock.now + SCRIPTS_PACE_US
 
     def log_lag(self) -> None:
@@ -199,8 +199,8 @@ class Batches:
         self.opened, features, lag_ms = epoch_fields(payload)
         if features & FEATURE_VERSIONS:
             self.dbs.count_versions()
-        # Storing the lag is a write, so it needs a new stamp: a snapshot under way tells new data from old by the
-        # stamp.
+        # The bound of the log time's lag is stored as a key. That write needs a new stamp, by which a running snapshot
+        # recognizes newer data.
         shared.stamp += lag_ms > 0 and shared.stamp > 0
         self.dbs.store_lag(lag_ms)
         if self.dbs.level < LEVEL_WATCHES:
