@@ -215,7 +215,11 @@ def everything(port, data):
     ],
 )
 def test_odd_input_and_a_half_closed_connection(alone, proxy, data):
-    assert everything(proxy.port, data) == everything(alone.ports[1], data)
+    found = []
+    for port in proxy.port, alone.ports[1]:
+        alone.client(1).flushall()
+        found.append(everything(port, data))
+    assert found[0] == found[1]
 
 
 def test_a_request_that_is_too_large_harms_neither_its_connection_nor_its_transaction(proxy):
