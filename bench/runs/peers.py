@@ -383,7 +383,8 @@ def tables(result: dict[str, Any]) -> Parts:
     """Yield the rates beside replicated and beside lone systems, the costs, and the guarantees of each system."""
     settings, rows = result["settings"], result["rows"]
     titles = {name: kinds.peer_title(result, name) for name in settings["guarantees"]}
-    others = [name for name in titles if name not in (OURS, ONE, *ALONE)]
+    lone = [name for name in titles if name in (OURS, ONE, *ALONE)]
+    others = [name for name in titles if name not in (*lone, LEASED)]
 
     def table(title: str, key: str, names: Sequence[str], name: str, more: Mapping[str, Callable[[Any], str]]) -> Table:
         made = Table.headed(title, "load", *(titles[one] for one in names), *more, name=name)
@@ -399,11 +400,13 @@ def tables(result: dict[str, Any]) -> Parts:
     def to_faster(key: str, line: results.Row) -> str:
         return _ratio_text(of["ratio"], of["low"], of["high"]) if (of := line.get(key)) else ""
 
-    title, lone = f"requests/s, {rounds_text(settings)}", [name for name in titles if name not in others]
+    title = f"requests/s, {rounds_text(settings)}"
     if others:
         ratios = {f"cell /\n{titles[name]}": partial(to_other, name) for name in others}
         yield table(title, "rps", [OURS, *others], "others", ratios)
-    if lone != [OURS] or not others:
+    if LEASED in titles:
+        yield table(title, "rps", [OURS, LEASED], "leased", {"default / leases": partial(to_other, LEASED)})
+    if lone != [OURS] or len(titles) == 1:
         versus = kinds.peer_versus(result).items() if any(line["faster"] for line in rows) else ()
         ratios = {f"{cell}\n/ the faster (range)": partial(to_faster, key) for cell, key in versus}
         yield table(title, "rps", lone, "throughput", ratios)
