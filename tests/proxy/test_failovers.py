@@ -126,6 +126,21 @@ def test_waits_caches_and_the_messages_of_others_outlast_a_kill(tmp_path):
         assert b"fastpaxos_proxy_moves_total 1.0" in urllib.request.urlopen(f"http://{HOST}:{metrics}/metrics").read()
 
 
+@pytest.mark.parametrize("end", [Cell.kill, pytest.param(Cell.stop, marks=pytest.mark.long)])
+def test_a_subscriber_that_has_moved_counts_once(tmp_path, end):
+    """Socket.IO waits for as many servers as NUMSUB counts."""
+    with Cell(tmp_path) as cell, proxy_to(cell.addresses()) as proxy, Connection(proxy.port) as subscriber:
+        subscriber.ask(b"SUBSCRIBE", b"c")
+        others = {*cell.members()} - {old := cell.master()}
+        wait_until(lambda: all(cell.client(one).pubsub_numsub("c") == [(b"c", 1)] for one in others), "the reports")
+        end(cell, old)
+        wait_until(lambda: all("peer has died" in cell.log(one).read_text() for one in others), "the token")
+        with plain(proxy.port) as client:
+            client.publish("c", "moved")
+            assert b"moved" in subscriber.reply()
+            assert client.pubsub_numsub("c") == [(b"c", 1)] and client.publish("c", "again") == 1
+
+
 @pytest.mark.long
 def test_without_a_master_nothing_of_a_transaction_or_behind_a_select_runs(tmp_path):
     with Cell(tmp_path, 1) as cell, proxy_to(cell.addresses(), "--wait", "1") as proxy:

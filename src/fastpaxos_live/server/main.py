@@ -630,6 +630,7 @@ class Process:
 
     def _on_death(self, peer: int, wait_us: int) -> None:
         self._replica.note_death(peer, wait_us)
+        self.service.hub.audience.forget(peer)  # or the subscribers that move here would count twice
         self.edge.touch()
 
     def _address(self, conn: int) -> str:

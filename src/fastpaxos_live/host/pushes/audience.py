@@ -1,7 +1,8 @@
 """The number of subscribers in the whole cell, for the replies of PUBLISH and PUBSUB. No delivery depends on it.
 
 Each replica reports its own numbers to each peer, in numbered parts of which one is under way at a time. A peer that
-has missed the beginning of a report asks for a new one, and one that hears nothing for a while forgets the numbers.
+has missed the beginning of a report asks for a new one. One that hears nothing for a while forgets the numbers, and so
+does one that learns of the replica's death.
 
 The reply of PUBLISH is needed in the middle of a transaction. So the core asks a function of the driver, if the cell
 has any subscription; this function must not call the core. A transaction can't be interrupted, so counting has a budget
@@ -201,7 +202,7 @@ class Audience:
             return
         heard = self._heard.get(peer)
         if not number and (heard is None or heard.id != id):
-            self._forget(peer)
+            self.forget(peer)
             heard = self._heard[peer] = _Heard(id, 0)
         if heard is None or heard.id != id or number > heard.number:
             self._send(peer, id, number, AGAIN)
@@ -216,7 +217,8 @@ class Audience:
         self._send(peer, id, number, TAKEN)
         self._keep_ticking()
 
-    def _forget(self, peer: int) -> None:
+    def forget(self, peer: int) -> None:
+        """Drop the numbers of a peer. A broken link is no reason: its subscribers may still be there."""
         if (heard := self._heard.pop(peer, None)) is not None:
             self._subtract(heard.counts)
 
@@ -237,7 +239,7 @@ class Audience:
         driver, self.is_ticking = self._driver, False
         long_ago = driver.now() - driver.limits.facts_age_s
         for peer in [peer for peer, heard in self._heard.items() if heard.at < long_ago]:
-            self._forget(peer)
+            self.forget(peer)
         for peer, sent in [*self.sent.items()]:
             is_silent = sent.part is not None and sent.begun_at < long_ago  # so `changed` can't grow for ever
             if is_silent or not self.own and sent.part is None:
