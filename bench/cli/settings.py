@@ -258,7 +258,7 @@ def _drawable(result: dict[str, Any]) -> dict[str, Any]:
 def table1_(
     as_json: AsJson = False,
     out: Out = OUT,
-    quick: Annotated[bool, typer.Option("--quick", help="3 rounds of up to 1 s, in about 90 s.")] = False,
+    quick: Annotated[bool, typer.Option("--quick", help="Up to 3 rounds of up to 1 s, in about 90 s.")] = False,
     replicas: Annotated[Replicas, typer.Option(help="Size of the cells.")] = Replicas.both,
     rounds: Rounds = None,
     seconds: Seconds = None,

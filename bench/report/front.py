@@ -46,8 +46,11 @@ def _rate_and_p99(figures: Mapping[str, Any]) -> str:
     if "rps" not in figures:
         return ""
     has_p99 = shown(dict(figures), "p99_ms") is not None and "p99_ms" not in figures.get("bounds", ())
-    rate, p99 = _figure(figures, "rps"), _figure(figures, "p99_ms") if has_p99 else NOISY
-    return rate if NOISY in (rate, p99) else f"{rate} ({p99} ms)"
+    if (rate := _figure(figures, "rps")) == NOISY or not has_p99:
+        return rate
+    if (p99 := _figure(figures, "p99_ms")) == NOISY:
+        p99 = " to ".join(rounded_text(end(figures["p99_ms_of_rounds"])) for end in (min, max))
+    return f"{rate} ({p99} ms)"
 
 
 def rates(peers: Result) -> Table:

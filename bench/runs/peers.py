@@ -379,6 +379,9 @@ def row(workload: Workload, found: dict[str, list[dict[str, float]]]) -> dict[st
     }
 
 
+_LIBRARIES = libraries.EMBEDDED, "pysyncobj"  # if both run, they are compared with each other
+
+
 def tables(result: dict[str, Any]) -> Parts:
     """Yield the rates beside replicated and beside lone systems, the costs, and the guarantees of each system."""
     settings, rows = result["settings"], result["rows"]
@@ -397,12 +400,23 @@ def tables(result: dict[str, Any]) -> Parts:
     def to_other(name: str, line: results.Row) -> str:
         return _ratio_text(line["ratios"][name], *line["ranges"][name]) if name in line["ranges"] else ""
 
+    def of_libraries(line: results.Row) -> str:
+        ours, theirs = (line["results"].get(name) for name in _LIBRARIES)
+        if not (ours and theirs):
+            return ""
+        each = [one / other for one, other in zip(ours["rps_of_rounds"], theirs["rps_of_rounds"], strict=True)]
+        return _ratio_text(ours["rps"] / theirs["rps"], min(each), max(each))
+
     def to_faster(key: str, line: results.Row) -> str:
         return _ratio_text(of["ratio"], of["low"], of["high"]) if (of := line.get(key)) else ""
 
     title = f"requests/s, {rounds_text(settings)}"
     if others:
-        ratios = {f"cell /\n{titles[name]}": partial(to_other, name) for name in others}
+        pair = _LIBRARIES if titles.keys() >= {*_LIBRARIES} else ()
+        ratios: dict[str, Callable[[Any], str]] = {
+            f"cell /\n{titles[name]}": partial(to_other, name) for name in others if name not in pair}
+        if pair:
+            ratios[" /\n".join(titles[name] for name in pair)] = of_libraries
         yield table(title, "rps", [OURS, *others], "others", ratios)
     if LEASED in titles:
         yield table(title, "rps", [OURS, LEASED], "leased", {"default / leases": partial(to_other, LEASED)})

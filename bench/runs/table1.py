@@ -294,8 +294,8 @@ def tables(result: dict[str, Any]) -> Parts:
     yield from (table(result["rows"]) for table in (_throughput, _ratios, _latency, _snapshots))
     slow = sum(min(row["rps_of_rounds"]) < max(row["rps_of_rounds"]) / 2 for row in result["rows"])
     yield (
-        f"{rounds_text(settings)} \N{PLUS-MINUS SIGN} their standard deviation; fsync {settings['fsync']}; "
-        f"{paper.database_text(result)}; {settings['load']}"
+        rounds_text(settings) + " \N{PLUS-MINUS SIGN} their standard deviation" * (settings["rounds"] > 1)
+        + f"; fsync {settings['fsync']}; {paper.database_text(result)}; {settings['load']}"
     )
     yield settings["where"]
     yield "Paxos, 3DB: the paper's Chubby of about 2006, on five servers. A range: with and without a snapshot"

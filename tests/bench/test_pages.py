@@ -174,12 +174,12 @@ def test_pages_leave_out_noisy_figures():
     [
         ({}, "8,000 (2.00 ms)"),
         ({"p99_ms_of_rounds": [1.5, 2, 2.5]}, "8,000 (2.00 ms)"),
-        ({"p99_ms_of_rounds": [1.495, 2, 2.505]}, "8,000"),  # which rounds to 25 %
+        ({"p99_ms_of_rounds": [1.49, 2, 2.5]}, "8,000 (1.49 to 2.50 ms)"),  # a spread that rounds to 25 %
         ({"samples": 499}, "8,000"),
         ({"bounds": ["p99_ms"]}, "8,000"),
     ],
 )
-def test_the_readme_has_only_a_p99_that_is_steady_and_known(flaw, shown):
+def test_the_readme_has_a_known_p99_and_the_range_of_an_unsteady_one(flaw, shown):
     run = peers_result((8000, 500), factor=1.1)
     run["rows"][0]["results"]["compiled"] |= flaw
     assert front.rates(run).lines()[1][:2] == ["50 clients", shown]
@@ -187,6 +187,13 @@ def test_the_readme_has_only_a_p99_that_is_steady_and_known(flaw, shown):
 
 def kept_result(kind):
     return next(one for one in results.load_kept(ROOT / markdown.PICTURES / markdown.KEPT) if one["kind"] == kind)
+
+
+def test_the_embedded_log_is_set_beside_the_other_library():
+    run = next(filter(markdown._is_of_log, results.load_kept(ROOT / markdown.PICTURES / markdown.KEPT)))
+    (header, *_, last), of = next(iter(peers.tables(run))).lines(), run["rows"][-1]["results"]
+    assert header[-1] == "embedded log / PySyncObj"
+    assert last[-1].startswith(f"{of['embedded log']['rps'] / of['pysyncobj']['rps']:.2f} (")
 
 
 def test_the_readme_names_what_was_measured():
