@@ -99,7 +99,7 @@ def test_a_producer_and_a_waiting_worker_go_on(name, way, fault, tmp_path, recor
             assert reply, "the producer has ended"
             return str(number) if reply == "ok\n" else None
 
-        restarts = int((name, fault) == ("rq", "cut"))  # its worker quits at -UNKNOWN, and needs a supervisor
+        restarts = int(name in ("redis", "rq") and fault == "cut")  # they quit at -UNKNOWN, and need a supervisor
 
         def do_a_job():
             nonlocal worker, restarts
