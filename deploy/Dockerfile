@@ -1,5 +1,5 @@
-# From a wheel: put it into this directory, and run here: docker build -t fastpaxos-live:0.8.0 .
-# From the root of a checkout: docker build -f deploy/Dockerfile -t fastpaxos-live:0.8.0 .
+# From a wheel: put it into this directory, and run here: docker build -t fastpaxos-live:0.9.0 .
+# From the root of a checkout: docker build -f deploy/Dockerfile -t fastpaxos-live:0.9.0 .
 # A wheel must be for the Python of both FROM lines, and must need no newer C library than their Debian has.
 
 FROM docker.io/library/python:3.15-bookworm AS build

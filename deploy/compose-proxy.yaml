@@ -4,7 +4,7 @@
 #   PROXY_PASSWORD=PASSWORD docker compose -f compose.yaml -f compose-proxy.yaml up --wait
 services:
   proxy:
-    image: fastpaxos-live:0.8.0
+    image: fastpaxos-live:0.9.0
     pull_policy: never
     command: [proxy, "r1:7001,r2:7001,r3:7001"]
     environment: {FASTPAXOS_USER: proxy, FASTPAXOS_PASSWORD: "${PROXY_PASSWORD:?the password of the user proxy}"}

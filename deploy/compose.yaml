@@ -5,7 +5,7 @@
 name: fastpaxos
 
 x-container: &container
-  image: fastpaxos-live:0.8.0
+  image: fastpaxos-live:0.9.0
   pull_policy: never
   read_only: true
   cap_drop: [ALL]

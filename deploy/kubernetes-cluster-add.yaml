@@ -27,7 +27,7 @@ spec:
           type: RuntimeDefault
       containers:
         - name: add
-          image: registry.invalid/fastpaxos-live:0.8.0
+          image: registry.invalid/fastpaxos-live:0.9.0
           securityContext:
             allowPrivilegeEscalation: false
             capabilities:

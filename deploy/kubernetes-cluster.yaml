@@ -97,7 +97,7 @@ spec:
             matchLabels: {app.kubernetes.io/name: fastpaxos, app.kubernetes.io/instance: cell-1}
       containers:
         - name: replica
-          image: registry.invalid/fastpaxos-live:0.8.0
+          image: registry.invalid/fastpaxos-live:0.9.0
           securityContext:
             allowPrivilegeEscalation: false
             capabilities:
@@ -208,7 +208,7 @@ spec:
             matchLabels: {app.kubernetes.io/name: fastpaxos, app.kubernetes.io/instance: cell-2}
       containers:
         - name: replica
-          image: registry.invalid/fastpaxos-live:0.8.0
+          image: registry.invalid/fastpaxos-live:0.9.0
           securityContext:
             allowPrivilegeEscalation: false
             capabilities:
@@ -319,7 +319,7 @@ spec:
             matchLabels: {app.kubernetes.io/name: fastpaxos, app.kubernetes.io/instance: cell-3}
       containers:
         - name: replica
-          image: registry.invalid/fastpaxos-live:0.8.0
+          image: registry.invalid/fastpaxos-live:0.9.0
           securityContext:
             allowPrivilegeEscalation: false
             capabilities:

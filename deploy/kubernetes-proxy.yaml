@@ -18,7 +18,7 @@ spec:
       # With restartPolicy, it starts before the application, and stops after it.
       initContainers:
         - name: proxy
-          image: registry.invalid/fastpaxos-live:0.8.0
+          image: registry.invalid/fastpaxos-live:0.9.0
           restartPolicy: Always
           args:
             - proxy

@@ -78,7 +78,7 @@ spec:
             matchLabels: {app.kubernetes.io/name: fastpaxos}
       containers:
         - name: replica
-          image: registry.invalid/fastpaxos-live:0.8.0
+          image: registry.invalid/fastpaxos-live:0.9.0
           securityContext:
             allowPrivilegeEscalation: false
             capabilities:

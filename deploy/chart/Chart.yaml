@@ -2,5 +2,5 @@ apiVersion: v2
 name: fastpaxos-live
 description: A cell or a cluster of fastpaxos_live, a replicated store that speaks the Redis protocol
 type: application
-version: 0.8.0
-appVersion: "0.8.0"
+version: 0.9.0
+appVersion: "0.9.0"

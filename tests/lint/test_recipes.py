@@ -26,7 +26,7 @@ class Toy(NamedTuple):
 TOYS = {
     "A new command": Toy(
         (
-            ("spec/levels.py", "LEVEL_MAX = 8", "LEVEL_MAX = 9"),
+            ("spec/levels.py", "LEVEL_MAX = 9", "LEVEL_MAX = 10"),
             ("spec/operations.py", "OP_STRLEN = ", f"{OPERATION}OP_STRLEN = "),
             ("spec/commands.py", 'GROUPS["string"] = [\n', f'GROUPS["string"] = [\n    {COMMAND}'),
             ("reference/commands/strings.py", "def run_set(", f"{FUNCTION}\n\ndef run_set("),

@@ -8,10 +8,10 @@ Nothing changes within a level that a release has had. A rule of a later level i
 compares with the level in force; an operation names its level in its row.
 """
 
-LEVEL_MAX = 8
-LEVEL_MIN = 7  # that of the release before
+LEVEL_MAX = 9
+LEVEL_MIN = 8  # that of the release before
 
-RELEASES = {level: f"0.{level}.0" for level in range(1, 9)}
+RELEASES = {level: f"0.{level}.0" for level in range(1, 10)}
 """The first release that supports each level."""
 
 # --- the rules that each level brought. Operations, such as those of clusters and FPL.FOLLOW, are in operations.py
