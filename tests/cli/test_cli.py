@@ -118,7 +118,7 @@ def test_without_arguments_the_help_is_shown(capsys: pytest.CaptureFixture[str])
 
 def test_version(capsys: pytest.CaptureFixture[str]) -> None:
     assert run(["--version"]) == 0
-    assert capsys.readouterr().out == f"fastpaxos-live {__version__} (level 8)\n"
+    assert capsys.readouterr().out == f"fastpaxos-live {__version__} (level 9)\n"
 
 
 @pytest.mark.parametrize("command", COMMANDS)

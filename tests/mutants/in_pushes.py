@@ -23,7 +23,7 @@ MUTANTS = (
         "self.reading.note(data)", "pass"),
     _in(
         "a follower does not ask for the keys that scripts read", "reference/replica/forward",
-        "STREAM_TRACKED * self.undeclared.are_wanted(client)", "0"),
+        "STREAM_TRACKED * bool(client.marks & MARK_TRACKED)", "0"),
     _in(
         "track a script's keys although later writes are applied", "reference/replica/undeclared",
         "elif self._log.applied() > instance:", "elif False:"),

@@ -11,7 +11,6 @@ from fastpaxos_live.codec.glob import Glob
 from fastpaxos_live.codec.reply import bulk
 from fastpaxos_live.host.pushes import audience, hub, tracking
 from fastpaxos_live.host.pushes.patterns import Patterns
-from fastpaxos_live.spec.levels import LEVEL_UNDECLARED
 from fastpaxos_live.spec.pushes import HELD_BYTES_MAX, NOTICES_BYTES_MAX
 from fastpaxos_live.testing import request
 
@@ -257,14 +256,6 @@ def test_the_reply_of_a_script_that_only_the_log_has_brought_invalidates_all(cel
     cell.fail_over()
     cell.idle()
     assert cell.heard("follower") == bulk(b"v") + ALL_INVALID
-
-
-@pytest.mark.parametrize("core", ["cython", pytest.param("python", marks=pytest.mark.long)])
-def test_below_its_level_a_forwarded_script_invalidates_all(core: str) -> None:
-    cell = Talking(core, level_max=LEVEL_UNDECLARED - 1)
-    cell.open("follower", cell.follower)
-    cell.ask("follower", "SET k v; HELLO 3; CLIENT TRACKING ON")
-    assert cell.ask("follower", f"GET k; EVAL {UNDECLARED}") == 2 * bulk(b"v") + ALL_INVALID
 
 
 @pytest.mark.parametrize("name", ["master", "follower"])

@@ -427,10 +427,7 @@ class LogMember(LogInterface, Protocol):
         """Let the entries that peers send wait, as behind a slow disk, while the program has values left to apply."""
 
     def confirm(self) -> int:
-        """Ask a majority whether this member is still the master; return the round for `is_confirmed`.
-
-        Raises ValueError below LEVEL_CONFIRM.
-        """
+        """Ask a majority whether this member is still the master; return the round for `is_confirmed`."""
 
     def is_confirmed(self, round: int) -> bool:
         """Return whether it is the master, and `chosen` is at least what any member had when `confirm` was called."""

@@ -45,7 +45,7 @@ all of its twins, or all on one side of an "or". A rule that names the command n
 """
 VALUE_TWINS = "get or set"  # of the test IF VALUE in FPL.MULTIOP, by which a user can find out a value
 
-LOGIN_UNNAMED = 0  # of a new stream, and from a follower of 0.7.0 that has not applied the rise to level 2 yet
+LOGIN_UNNAMED = 0  # of a new stream
 LOGIN_ANONYMOUS = 1  # of a connection without AUTH, and of the default user while it has `nopass`
 LOGIN_CELL = 2  # of another cell of the cluster. It has no user, and no right that a rule could give
 LOGIN_MASTER = 3  # of the master itself, when it ends a trial. It has all rights, and no password leads to it

@@ -349,16 +349,6 @@ def test_a_deposed_master_delivers_the_messages_of_its_last_entries(core):
     assert cell.replies[cell.old].startswith(b":1\r\n-TRYAGAIN ") and 2 not in cell.got[cell.old]
 
 
-def test_level_7_has_no_receipts(core):
-    cell = Listening(core, level_max=7, level_stored=7)
-    cell.block(*cell.followers)
-    assert cell.ask(cell.old, b"PUBLISH c 1") == ZERO
-    cell.unblock()
-    assert cell.fail_over() == [[1, 9], [1, 9]]
-    assert {sent.frame.sent for sent in cell.sent(PUBLISHED)} == {0}
-    assert max(sent.frame.type for sent in cell.wire) <= 45  # the last type of that level
-
-
 def test_a_follower_whose_promise_is_not_on_disk_holds_up_no_hand_over(core):
     cell = Listening(core, boost_us=2 * LEASE_US)
     successor, stalled = cell.followers

@@ -34,11 +34,10 @@ def test_a_number_has_two_bytes(cell: Cell) -> None:
     assert cell.replicas[cell.master()].counts()["failed"] == {"decrby": 1}
 
 
-@pytest.mark.long(but=4)
-@pytest.mark.parametrize("number", [bytes([RELEASED.index("decrby")]), b"\xfe", b"\xff", b"\x11\x01", b"\xff\xff"])
+@pytest.mark.long(but=3)
+@pytest.mark.parametrize("number", [bytes([RELEASED.index("decrby"), 0]), b"\xfe\0", b"\x11\x01", b"\xff\xff"])
 def test_a_master_counts_an_error_only_under_a_number_that_it_knows(cell: Cell, number: bytes) -> None:
-    """The frame is that of a follower of 0.7.0 that lags at level 1: unmarked, without a login, with short numbers."""
-    failed = {"decrby": 1} if number == bytes([RELEASED.index("decrby")]) else {}
+    failed = {"decrby": 1} if number == bytes([RELEASED.index("decrby"), 0]) else {}
     master, follower = cell.master(), cell.place("follower")
     cell.ask(master, b"SET k text")
     operation = op_multiop([], [op_encode(OP_INCRBY, 0, -1, [(b"k", b"")])], [], MULTIOP_PLAIN)

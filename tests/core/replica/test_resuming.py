@@ -124,16 +124,6 @@ def test_what_the_log_does_not_show_stays_unknown(core, requests, known):
     assert cell.fail_over().startswith(known + UNKNOWN) and cell.is_closed()
 
 
-@pytest.mark.parametrize("requests, known", [
-    ((b"MULTI", b"INCR n", b"PUBLISH news 1", b"EXEC"), b"+OK\r\n+QUEUED\r\n+QUEUED\r\n"),
-    ((b"EVAL \"return redis.call('publish', 'news', 1)\" 0",), b""),
-])  # fmt: skip
-def test_at_level_7_a_logged_message_may_be_lost_so_its_request_stays_unknown(core, requests, known):
-    cell = Failover(core, level_max=7).begin()
-    cell.send("applied", *requests)
-    assert cell.fail_over().startswith(known + UNKNOWN) and cell.is_closed()
-
-
 def test_nothing_follows_a_part_of_a_reply(core):
     cell = Failover(core).begin()
     cell.ask(cell.old, b"SETRANGE k 2000000 x")

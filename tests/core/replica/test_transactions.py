@@ -345,25 +345,22 @@ def test_long_transactions(cell: Cell, me: int) -> None:
     agree(cell)
 
 
-@pytest.mark.parametrize(("level", "more"), [(7, 0), (7, 1), (8, 1)])
-def test_many_commands(level: int, more: int, where: str) -> None:
-    """A cell that may have replicas of 0.7.0 counts them, and the watched keys, also those at another replica."""
-    cell = Cell("cython", redirect=FORWARD, level_max=level, level_stored=level).ready()
+def test_many_commands(where: str) -> None:
+    """With its watched key, the transaction has more parts than an FPL.MULTIOP may have."""
+    cell = Cell("cython", redirect=FORWARD).ready()
     me = cell.place(where)
-    count = PARTS_MAX - 1 + more
-    asked = request(b"WATCH", b"k") + request(b"MULTI") + request(b"INCR", b"n") * count + request(b"EXEC")
+    asked = request(b"WATCH", b"k") + request(b"MULTI") + request(b"INCR", b"n") * PARTS_MAX + request(b"EXEC")
     cell.replicas[me].feed_client(CLIENT, asked)
-    is_refused = more and level == 7
-    cell.until(lambda: cell.replies[me].endswith((b":%d\r\n" % count, b"`\r\n", b"errors.\r\n", b"MULTI\r\n")))
-    assert (b"needs a higher level" if is_refused else b"*%d\r\n" % count) in cell.replies[me]
+    cell.until(lambda: cell.replies[me].endswith((b":%d\r\n" % PARTS_MAX, b"errors.\r\n", b"MULTI\r\n")))
+    assert b"*%d\r\n" % PARTS_MAX in cell.replies[me]
     cell.settle()
-    assert {cell.get(id, b"n") for id in cell.ids} == {None if is_refused else b"%d" % count}
+    assert {cell.get(id, b"n") for id in cell.ids} == {b"%d" % PARTS_MAX}
     assert talk(cell, me, "MULTI", "PING", "EXEC")[-1] == "[PONG]"
 
 
 @pytest.mark.long
 def test_only_its_bytes_limit_the_commands_of_a_transaction(where: str) -> None:
-    cell = Cell("cython", redirect=FORWARD, level_stored=8, busy_us_max=2_000_000).ready()
+    cell = Cell("cython", redirect=FORWARD, busy_us_max=2_000_000).ready()
     me = cell.place(where)
     count = PARTS_BYTES_MAX // (OP_BYTES + ITEM_BYTES + len(b"+PONG\r\n"))
     cell.replicas[me].feed_client(CLIENT, request(b"MULTI") + request(b"PING") * count + request(b"EXEC"))

@@ -192,8 +192,6 @@ cdef class LogMember(LogInterface):
 
     def confirm(self) -> int:
         cdef uint64_t round = log_next_round(self.log)
-        if log_level(self.log) < LEVEL_CONFIRM:
-            raise ValueError("a confirmation needs a higher level")
         log_want_round(self.log)
         log_ask_majority(self.log)
         return round

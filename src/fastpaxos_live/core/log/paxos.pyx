@@ -327,7 +327,7 @@ cdef void log_announce(Log *log, uint64_t wait_us, bint has_run) noexcept nogil:
     cdef Message m = paxos_event(log, M_ANNOUNCE)
     cdef uint64_t seen_until
     debug_expect(wait_us <= SPAN_US_MAX, b"an announcement must be one that the peers take")
-    m.wait, log.announces_run = wait_us, has_run and log_level(log) >= LEVEL_RUNS
+    m.wait, log.announces_run = wait_us, has_run
     # A long step may keep this replica from seeing the end of a disk write. That time must not count as a stall.
     if log.disk.writing and log.disk.announced_at:
         seen_until = u64_max(log.disk.announced_at, log.disk.writing_since) + log.settings.beat_us

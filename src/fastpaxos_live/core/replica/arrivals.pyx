@@ -24,7 +24,7 @@ cdef void arrivals_add(ReplicaState *replica, const Head *h, const char *payload
     # Take a valid frame, now or when its epoch begins: until then the log may have earlier messages.
     cdef Arrivals *a = &replica.messages.arrivals
     debug_expect(h.length == HEADER_BYTES + size, b"a frame must have its length")
-    if h.sent and h.number > u64_max(replica.dbs.shared.epoch, a.newest.epoch) and arrivals_is_wanted(replica):
+    if h.number > u64_max(replica.dbs.shared.epoch, a.newest.epoch) and arrivals_is_wanted(replica):
         if buf_size(&a.early) + h.length <= HELD_BYTES_MAX:
             buf_add(&a.early, h, HEADER_BYTES)
             buf_add(&a.early, payload, size)
@@ -38,24 +38,22 @@ cdef void arrivals_take(ReplicaState *replica, const Head *h, const char *payloa
     cdef Arrivals *a = &replica.messages.arrivals
     cdef Serial serial = Serial(h.number, h.instance)
     cdef PublishedRecord record
-    size -= PUBLISHED_RECORD_BYTES if h.sent else 0
+    size -= PUBLISHED_RECORD_BYTES
     if arrivals_shows_gap(a, h, size):
         pushes_lose(&replica.pushes, LOST_ON_THE_WAY)
     if serial_is_before(serial, a.newest):   # it is late, and its publishers may have gone on
         return
-    if h.sent:
-        memcpy(&record, payload + size, PUBLISHED_RECORD_BYTES)
-        if serial.epoch > a.newest.epoch:
-            a.last_relay = Serial(serial.epoch - 1, INSTANCE_MAX)
-        a.sent_until, a.relays, a.is_split = record.logged, record.relays, h.flags != 0
-        while buf_size(&a.logged) and xx_u64(a.logged.data + a.logged.start) <= record.logged:
-            buf_take(&a.logged, sizeof(uint64_t) + db_op_size(a.logged.data + a.logged.start + sizeof(uint64_t)))
-        buf_rest(&a.logged, IDLE_BYTES)
+    memcpy(&record, payload + size, PUBLISHED_RECORD_BYTES)
+    if serial.epoch > a.newest.epoch:
+        a.last_relay = Serial(serial.epoch - 1, INSTANCE_MAX)
+    a.sent_until, a.relays, a.is_split = record.logged, record.relays, h.flags != 0
+    while buf_size(&a.logged) and xx_u64(a.logged.data + a.logged.start) <= record.logged:
+        buf_take(&a.logged, sizeof(uint64_t) + db_op_size(a.logged.data + a.logged.start + sizeof(uint64_t)))
+    buf_rest(&a.logged, IDLE_BYTES)
     if serial_is_before(a.newest, serial):
         a.newest = serial
         pushes_take(replica, h.extra, payload, size)
-    if h.sent:
-        arrivals_note_position(replica)
+    arrivals_note_position(replica)
 
 
 cdef inline void arrivals_note_position(ReplicaState *replica) noexcept nogil:
@@ -66,8 +64,8 @@ cdef inline void arrivals_note_position(ReplicaState *replica) noexcept nogil:
 
 
 cdef bint arrivals_shows_gap(const Arrivals *a, const Head *h, size_t size) noexcept nogil:
-    if h.number < a.newest.epoch:   # from LEVEL_RECEIPTS on, the end of its epoch has dealt with it
-        return size > 0 and not h.sent
+    if h.number < a.newest.epoch:   # the end of its epoch has dealt with it
+        return False
     return h.instance > (a.newest.number if h.number == a.newest.epoch else 0) + (size > 0)
 
 

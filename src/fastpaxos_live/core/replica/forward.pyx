@@ -136,7 +136,6 @@ cdef bint replica_forward(ReplicaState *replica, Client *c, uint32_t master) noe
         resuming_keep(c, buf_size(&c.stream.outbox) - before)
     if db_unlikely(c.marks) and c.request.kind != RESP_WATCH:
         pushes_note_operation(replica, c, request_op(c), False)
-        undeclared_on_forwarded(replica, c)
     c.indexed_at = c.followed = 0
     if c.request.kind == RESP_WATCH and c.queue.watch_stream <= RECALLED:
         c.queue.watch_stream = c.stream.id
@@ -229,7 +228,7 @@ cdef bint forward_offer_data(ReplicaState *replica, Client *c, uint32_t count, s
     h.instance = count | STREAM_BACKED if count and log_backs(&replica.log, c.stream.master, c.stream.number) else count
     h.sent = replica.parted_bytes if c.stream.id == replica.parted else 0
     h.flags = <uint8_t>(<uint32_t>c.resp | <uint32_t>c.attempt << 2 | c.stream.database << 4)
-    if db_unlikely(undeclared_are_wanted(replica, c)) and not c.attempt:
+    if db_unlikely(c.marks & MARK_TRACKED) and not c.attempt:
         h.flags |= STREAM_TRACKED
     if c.stream.number:
         h.flags &= ~STREAM_UNMARKED

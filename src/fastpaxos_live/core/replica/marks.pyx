@@ -36,18 +36,12 @@ cdef void marks_note_write(Batch *b, const Client *c, size_t at) noexcept nogil:
     b.marked_until = buf_size(&b.body)
 
 
-cdef void marks_note_script(
-    Batch *b, const Client *c, size_t at, const char *reply, size_t size, uint32_t level
-) noexcept nogil:
+cdef void marks_note_script(Batch *b, const Client *c, size_t at, const char *reply, size_t size) noexcept nogil:
     # The same for the operations from `at` on, which a script has made, after its hook. They don't show its reply.
     cdef MarkRecord mark = marks_next(c, at, 0)
-    cdef bint is_known = size <= LOGGED_REPLY_BYTES_MAX
     debug_expect(c.pending > 0, b"a script must have its hook before its mark")
     mark.request -= 1
-    while level < LEVEL_RECEIPTS and at < buf_size(&b.body):
-        is_known = is_known and not marks_publishes(b.body.data + at)
-        at += db_op_size(b.body.data + at)
-    marks_add(b, &mark, reply, size if is_known else 0)
+    marks_add(b, &mark, reply, size if size <= LOGGED_REPLY_BYTES_MAX else 0)
 
 
 cdef void marks_append(Batch *b) noexcept nogil:
@@ -59,7 +53,7 @@ cdef void marks_append(Batch *b) noexcept nogil:
 
 
 cdef inline bint marks_publishes(const char *op) noexcept nogil:
-    # Its messages may have died with the master, and no reply could say so. From LEVEL_RECEIPTS on, only a read's.
+    # The messages of such a read may have died with the master, and no reply could say so.
     return db_op_has(op, PUBLISHES)
 
 
@@ -123,8 +117,8 @@ cdef const char *marks_answer(
             db_run_next(&replica.dbs, ahead, at, replica.time_ms, c.resp, NULL)
         else:
             begun = own_reply_begin(f)
-            replica.messages.is_asked = replica.dbs.level >= LEVEL_RECEIPTS or not marks_publishes(at)
-            db_run_next(&replica.dbs, ahead, at, replica.time_ms, c.resp, &f.own if replica.messages.is_asked else NULL)
+            replica.messages.is_asked = True
+            db_run_next(&replica.dbs, ahead, at, replica.time_ms, c.resp, &f.own)
             replica.messages.is_asked = False
             own_reply_end(f, begun)
         at += db_op_size(at)

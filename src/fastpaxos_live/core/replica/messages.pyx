@@ -32,7 +32,7 @@ cdef void messages_free(Messages *m) noexcept nogil:
 cdef inline void messages_end_turn(ReplicaState *replica) noexcept nogil:
     # Send the messages: they go before the replies to their publishers, on one channel.
     cdef Messages *m = &replica.messages
-    if db_unlikely(messages_has_new_reign(replica)) and log_level(&replica.log) >= LEVEL_RECEIPTS:
+    if db_unlikely(messages_has_new_reign(replica)):
         messages_follow_reign(replica)
     if buf_size(&m.outbox):
         messages_send(replica, False)
@@ -48,7 +48,7 @@ cdef int64_t messages_publish(void *self, const char *op) noexcept nogil:
     # Send a message to all replicas, and return the number of its receivers.
     cdef ReplicaState *replica = <ReplicaState *>self
     cdef bint is_logged = replica.messages.reader == NULL and not db_op_flags(op) & PUBLISH_RELAYED
-    if is_logged and not replica_serving(replica) and replica.dbs.level >= LEVEL_RECEIPTS:
+    if is_logged and not replica_serving(replica):
         arrivals_keep(replica, op)   # the next epoch may have begun at the others
     else:
         messages_add(replica, op, is_logged)
@@ -60,7 +60,7 @@ cdef int64_t messages_take_logged(void *self, const char *op) noexcept nogil:
     cdef ReplicaState *replica = <ReplicaState *>self
     if replica_serving(replica):   # its batch has timed out
         messages_add(replica, op, True)
-    elif replica.dbs.level >= LEVEL_RECEIPTS:
+    elif replica.dbs.level >= LEVEL_RECEIPTS:   # an earlier entry is stored data, whose messages are long gone
         arrivals_keep(replica, op)
     return pushes_count(replica, op) if replica.messages.is_asked else 0
 
@@ -76,15 +76,13 @@ cdef void messages_add(ReplicaState *replica, const char *op, bint is_logged) no
     db_op_add(&m.outbox, OP_PUBLISH, db_op_flags(op), 0, item.key, item.key_size, item.value, item.value_size)
     if is_logged:
         m.logged_at = log_applied(&replica.log)
-    elif m.receipts.number:
+    else:
         m.receipts.awaited = m.serial + 1
         if m.reader != NULL:
             m.read_serial = m.serial + 1
             m.reader.awaited_serial = m.read_serial if log_quorum(&replica.log) > 1 else 0
     if m.epoch == m.arrivals.newest.epoch:
         pushes_note_message(replica, op)
-    elif not m.receipts.number:   # it may be confirmed, although a later master has published
-        pushes_lose(&replica.pushes, LOST_ON_THE_WAY)
     if replica.dbs.shared.cluster.owners != NULL and not db_op_flags(op):
         pushes_note_relay(&replica.pushes, &item)
         m.fetched_at = replica.now + RELAY_US
@@ -96,7 +94,7 @@ cdef void messages_skip(ReplicaState *replica) noexcept nogil:
     messages_follow_reign(replica)
     messages_send(replica, False)
     m.serial += 1
-    m.receipts.awaited = m.serial if m.receipts.number else 0
+    m.receipts.awaited = m.serial
     messages_remind(replica, True)
     pushes_lose(&replica.pushes, LOST_BETWEEN_CELLS)
 
@@ -119,7 +117,7 @@ cdef void messages_follow_reign(ReplicaState *replica) noexcept nogil:
             m.arrivals.newest = Serial(epoch, 0)
     if messages_has_new_reign(replica):
         m.number, m.members_at, m.remind_at = log_number(log), log_members_instance(log), 0
-        receipts_begin_count(&m.receipts, m.number if log_level(log) >= LEVEL_RECEIPTS else 0)
+        receipts_begin_count(&m.receipts, m.number)
 
 
 cdef bint messages_have_arrived(ReplicaState *replica) noexcept nogil:
@@ -164,10 +162,9 @@ cdef void messages_send_frame(ReplicaState *replica, bint is_split) noexcept nog
     cdef Head h = log_head(log, PUBLISHED, m.epoch), copy
     cdef uint32_t peer
     h.instance, h.extra = m.serial, pushes_users_revision(replica)
-    if m.receipts.number:
-        buf_add(&m.outbox, &record, PUBLISHED_RECORD_BYTES)
-        h.sent, h.commit, h.flags = m.receipts.number, log_applied(log), is_split
-        receipts_note_sent(replica, h.commit, m.epoch)
+    h.sent, h.commit, h.flags = m.receipts.number, log_applied(log), is_split
+    buf_add(&m.outbox, &record, PUBLISHED_RECORD_BYTES)
+    receipts_note_sent(replica, h.commit, m.epoch)
     for peer in range(1, REPLICAS_MAX + 1):
         if log_is_open(log, peer, 1):
             copy = h
@@ -179,17 +176,14 @@ cdef bint messages_on_frame(
     ReplicaState *replica, uint32_t peer, const Head *h, const char *payload, size_t size
 ) noexcept nogil:
     # Take the messages of a master; return False if no replica sends such a frame.
-    cdef PublishedRecord record = PublishedRecord(0, 0, 0)
-    cdef size_t end = size
-    if h.sent:
-        if size < PUBLISHED_RECORD_BYTES or not h.number:
-            return False
-        end -= PUBLISHED_RECORD_BYTES
-        memcpy(&record, payload + end, PUBLISHED_RECORD_BYTES)
-    if not db_are_sound(payload, end, PUBLISHES):
+    cdef PublishedRecord record
+    cdef size_t end = size - PUBLISHED_RECORD_BYTES
+    if not h.sent:   # from a former master that has missed the rise to LEVEL_RECEIPTS, and its epoch's end
+        return True
+    if size < PUBLISHED_RECORD_BYTES or not h.number or not db_are_sound(payload, end, PUBLISHES):
         return False
-    if h.sent:
-        log_note_serial(&replica.log, h.sent, SerialRecord(h.number, record.awaited, h.commit))
+    memcpy(&record, payload + end, PUBLISHED_RECORD_BYTES)
+    log_note_serial(&replica.log, h.sent, SerialRecord(h.number, record.awaited, h.commit))
     if record.awaited and (not end or record.awaited == h.instance):
         receipts_owe(&replica.messages.receipts, peer, h.sent, Serial(h.number, record.awaited))
     arrivals_add(replica, h, payload, size)
@@ -207,6 +201,6 @@ cdef bint messages_on_receipt(ReplicaState *replica, uint32_t peer, const Head *
 cdef void messages_open_epoch(ReplicaState *replica, Serial last) noexcept nogil:
     # Apply the entry of an epoch. No earlier message after `last` was confirmed, unless that is zeroes.
     cdef const Messages *m = &replica.messages
-    if replica.dbs.level >= LEVEL_RECEIPTS:
+    if replica.dbs.level >= LEVEL_RECEIPTS:   # no message precedes the first epoch of a new or raised cell
         arrivals_end_epoch(replica, last, m.receipts.number > 0 and m.epoch == m.arrivals.newest.epoch)
     arrivals_take_early(replica)

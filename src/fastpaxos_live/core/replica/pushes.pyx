@@ -209,7 +209,7 @@ cdef void pushes_note_position(ReplicaState *replica, Serial serial, uint64_t lo
     # Tell the driver that it has had all messages up to here, if that is so.
     cdef PositionRecord record = PositionRecord(serial.epoch, serial.number, logged)
     cdef Notice notice = Notice(NOTICE_POSITION, NOBODY_ID, detail, 0, 0, sizeof(record))
-    if replica.pushes.notes_positions and not replica.pushes.held_bytes and replica.dbs.level >= LEVEL_RECEIPTS:
+    if replica.pushes.notes_positions and not replica.pushes.held_bytes:
         pushes_add(&replica.pushes, &notice, NULL, <const char *>&record)
 
 

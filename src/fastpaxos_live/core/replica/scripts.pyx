@@ -216,7 +216,7 @@ cdef bint scripts_run(ReplicaState *replica, Client *c) noexcept nogil:
     batch_hooks(b)[batch_hook_count(b) - 1].size = buf_size(&b.extra) - before
     # Without a mark, a script that only read gets an error at its origin if the master dies after a later write.
     if is_marked and (written or (b.count and buf_size(&b.extra) - before - sizeof(written) <= READ_MARKED_BYTES_MAX)):
-        marks_note_script(b, c, at, b.extra.data + before + 4, buf_size(&b.extra) - before - 4, log_level(&replica.log))
+        marks_note_script(b, c, at, b.extra.data + before + 4, buf_size(&b.extra) - before - 4)
     replica_growths(replica, &growths)
     while at < buf_size(&b.body):
         db_growth_note(&replica.dbs, b.body.data + at, &b.growth, &growths)

@@ -228,7 +228,6 @@ cdef bint transaction_unpack(ReplicaState *replica, Client *c, const char *data)
     cdef const char *op
     cdef const char *error
     cdef uint32_t i, count
-    cdef uint16_t number
     if c.parser.args[0].size != name_size or memcmp(resp_arg(&c.parser, data, 0), FORWARDED_EXEC, name_size):
         return False
     debug_expect(c.packs, b"only a peer or the driver may send a packed transaction")
@@ -240,19 +239,14 @@ cdef bint transaction_unpack(ReplicaState *replica, Client *c, const char *data)
     if size and db_op_level(op) > log_level_supported(&replica.log):
         size = 0
     count = db_op_counted(db_op_arg(op), 1) if size else 0
-    if not size or left - size not in (count, NUMBER_BYTES * count):
+    if not size or left - size != NUMBER_BYTES * count:
         buf_clear(&c.request.data)
         return False
     resp_name(b"EXEC", strlen(b"EXEC"), &name)
     c.request.command = <uint16_t>(1 + (resp_row(&name) - resp_commands))
     queue_open(q)
     buf_add(&q.op, op + head, size - head)
-    if left - size == count:   # from a follower of 0.7.0 that has not applied the rise to level 2 yet
-        for i in range(count):
-            number = <uint8_t>op[size + i]
-            buf_add(&q.commands, &number, NUMBER_BYTES)
-    else:
-        buf_add(&q.commands, op + size, left - size)
+    buf_add(&q.commands, op + size, left - size)
     for i in range(3):
         q.counts[i] += db_op_counted(db_op_arg(op), <int>i)
     q.keys += db_op_keys(op)
@@ -350,7 +344,6 @@ cdef bint transaction_add_recalled(ReplicaState *replica, Client *c) noexcept no
     cdef size_t head = OP_BYTES + ITEM_BYTES, size = db_op_size(op) + buf_size(&q.recalled)
     cdef uint32_t counts[3]
     cdef Buf joined
-    cdef bint lacks_level
     cdef int i
     debug_expect(client_is_exec(c) and c.request.data.start == 0, b"only a transaction takes tests")
     if not q.recalled_count:
@@ -358,9 +351,7 @@ cdef bint transaction_add_recalled(ReplicaState *replica, Client *c) noexcept no
     for i in range(3):
         counts[i] = db_op_counted(db_op_arg(op), i)
     counts[0] += q.recalled_count
-    # The stage that checks the level is past.
-    lacks_level = counts[0] + counts[1] > PARTS_MAX and log_level_served(&replica.log) < LEVEL_MANY_PARTS
-    if lacks_level or transaction_refusal(c, counts[0] + counts[1], size, db_op_keys(op) + q.recalled_count) != NULL:
+    if transaction_refusal(c, counts[0] + counts[1], size, db_op_keys(op) + q.recalled_count) != NULL:
         q.watch_stream = RECALLED   # which names no stream, so the transaction fails
         return False
     memset(&joined, 0, sizeof(joined))

@@ -36,17 +36,6 @@ cdef bint undeclared_send(ReplicaState *replica, Client *c, const char *keys) no
 
 
 # At the connection's replica.
-cdef inline bint undeclared_are_wanted(const ReplicaState *replica, const Client *c) noexcept nogil:
-    # Whether the master is to be asked for them.
-    return c.marks & MARK_TRACKED and replica.dbs.level >= LEVEL_UNDECLARED
-
-
-cdef void undeclared_on_forwarded(ReplicaState *replica, const Client *c) noexcept nogil:
-    # Note a request of a marked connection.
-    if c.request.needs & NEEDS_SCRIPT and not undeclared_are_wanted(replica, c):
-        undeclared_invalidate_all(replica, c)
-
-
 cdef void undeclared_on_frame(
     ReplicaState *replica, const Client *c, const Head *h, const char *keys, size_t size
 ) noexcept nogil:

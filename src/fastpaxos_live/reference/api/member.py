@@ -6,7 +6,7 @@ The log knows no keys and no clients. The application that proposes a value seal
 from ...codec.frames import Frame, members_are_sound, value_encode, value_hash, value_header, value_is_intact
 from ...interfaces import ChosenEntry, Message
 from ...spec.formats import EPOCH, HASH_XXH3, HEADER_BYTES, MEMBERS, NOOP, STREAM_DATA, VALUE_BYTES
-from ...spec.levels import LEVEL_CONFIRM, LEVEL_XXH3
+from ...spec.levels import LEVEL_XXH3
 from ...spec.limits import FLIGHT_BYTES_MAX, HEARD_BYTES_MAX, USUAL_FRAME_BYTES_MAX
 from ..log.paxos import PaxosLog
 from .log import LogInterface
@@ -132,8 +132,6 @@ class LogMember(LogInterface):
         self.log.hold_entries(is_held)
 
     def confirm(self) -> int:
-        if self.log.level() < LEVEL_CONFIRM:
-            raise ValueError("a confirmation needs a higher level")
         round = self.log.next_round()
         self.log.want_round()
         self.log.ask_majority()

@@ -25,7 +25,6 @@ from ...interfaces import Channel, DiskRead, DiskWrite, PeerDisk, PeerState, Sna
 from ...spec.drops import DROP_REASONS
 from ...spec.formats import CHANGE_BUSY, CHANGE_NOT_MASTER, REMOVED, VOTER
 from ...spec.handover_codes import HAND_ABORTED
-from ...spec.levels import LEVEL_RUNS
 from ...spec.limits import (
     BULK_WAITING_BYTES,
     EXTENT_BYTES,
@@ -251,7 +250,7 @@ class PaxosLog:
 
     def announce(self, wait_us: int, has_run: bool = False) -> None:
         """Tell all replicas that a long step may keep the cell silent for `wait_us`; 0: the step has ended."""
-        self.events.announces_run = has_run and self.levels.current >= LEVEL_RUNS
+        self.events.announces_run = has_run
         disk, now = self.disk, self.time.now
         # A long step may keep this replica from seeing the end of a disk write. That time must not count as a stall.
         if disk.writing and self._announced_at:

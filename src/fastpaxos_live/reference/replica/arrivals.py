@@ -21,13 +21,13 @@ _INSTANCE_BYTES = 8  # counted for each logged message, besides its operation
 
 
 class Published(NamedTuple):
-    """A PUBLISHED frame: its header, its operations, and its PublishedRecord, which is zeroes below LEVEL_RECEIPTS."""
+    """A PUBLISHED frame: its header, its operations, and its PublishedRecord."""
 
     head: Frame
     messages: bytes
-    awaited: int = 0
-    logged: int = 0
-    relays: int = 0
+    awaited: int
+    logged: int
+    relays: int
 
     def size(self) -> int:
         return HEADER_BYTES + len(self.head.payload)
@@ -55,7 +55,7 @@ class Arrivals:
     # --- frames
     def add(self, frame: Published) -> None:
         """Take a frame, now or when its epoch begins: until then the log may have earlier messages."""
-        if frame.head.sent and frame.head.number > max(self.dbs.shared.epoch, self.newest[0]) and self._is_wanted():
+        if frame.head.number > max(self.dbs.shared.epoch, self.newest[0]) and self._is_wanted():
             if self._early_bytes + frame.size() <= spec.HELD_BYTES_MAX:
                 self._early.append(frame)
                 self._early_bytes += frame.size()
@@ -71,17 +71,15 @@ class Arrivals:
             self.pushes.lose(spec.LOST_ON_THE_WAY)
         if serial < self.newest:  # it is late, and its publishers may have gone on
             return
-        if frame.head.sent:
-            if serial[0] > self.newest[0]:
-                self.last_relay = serial[0] - 1, INSTANCE_MAX
-            self._sent_until, self._relays, self._is_split = frame.logged, frame.relays, frame.head.flags > 0
-            while self._logged and self._logged[0][0] <= frame.logged:
-                self._logged_bytes -= _INSTANCE_BYTES + len(self._logged.popleft()[1])
+        if serial[0] > self.newest[0]:
+            self.last_relay = serial[0] - 1, INSTANCE_MAX
+        self._sent_until, self._relays, self._is_split = frame.logged, frame.relays, frame.head.flags > 0
+        while self._logged and self._logged[0][0] <= frame.logged:
+            self._logged_bytes -= _INSTANCE_BYTES + len(self._logged.popleft()[1])
         if serial > self.newest:
             self.newest = serial
             self.pushes.take(frame.head.extra, frame.messages)
-        if frame.head.sent:
-            self.note_position()
+        self.note_position()
 
     def note_position(self) -> None:
         """Tell the driver where the messages stand, unless an entry's are incomplete, or could become so."""
@@ -90,8 +88,8 @@ class Arrivals:
 
     def _shows_gap(self, frame: Published) -> bool:
         epoch, serial = self.newest
-        if frame.head.number < epoch:  # from LEVEL_RECEIPTS on, the end of its epoch has dealt with it
-            return bool(frame.messages) and not frame.head.sent
+        if frame.head.number < epoch:  # the end of its epoch has dealt with it
+            return False
         return frame.head.instance > (serial if frame.head.number == epoch else 0) + bool(frame.messages)
 
     # --- entries

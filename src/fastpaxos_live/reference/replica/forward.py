@@ -33,6 +33,7 @@ from ...spec.limits import (
     STREAMS_MAX,
     VALUE_BYTES_MAX,
 )
+from ...spec.pushes import MARK_TRACKED
 from ...spec.rights import LOGIN_PAIR
 from ...spec.types.blocking import ANNOUNCE_US, TRY_FIRST
 from ..commands.request import NOTHING, WATCH
@@ -206,7 +207,6 @@ class Forwarding:
             self.resuming.keep(client, request)
         if client.marks and client.kind != WATCH:
             self.replies.pushes.note_operation(client, client.data, is_executed=False)
-            self.undeclared.on_forwarded(client)
         client.indexed_at = client.followed = 0
         if client.kind == WATCH and client.queue.watch_stream <= RECALLED:
             client.queue.watch_stream = stream.id
@@ -258,7 +258,7 @@ class Forwarding:
         stream = client.stream
         resp = client.resp & ~STREAM_UNMARKED if stream.number else client.resp
         record = _RECORD.pack(stream.number, self.clients.origin) if stream.number and count else b""
-        login, attempt = client.login, client.attempt << 2 or STREAM_TRACKED * self.undeclared.are_wanted(client)
+        login, attempt = client.login, client.attempt << 2 or STREAM_TRACKED * bool(client.marks & MARK_TRACKED)
         if count and client.other_login:  # the master may have newer users, under which only that one is valid
             login, record = LOGIN_PAIR, record + _PAIR.pack(login, client.other_login)
         if count and self.log.backs(stream.master, stream.number):

@@ -15,7 +15,6 @@ from typing import NamedTuple
 from ...codec.ops import op_code, op_decode, op_encode, op_has, op_places, op_size
 from ...codec.reply import OK, null_array
 from ...spec.formats import ITEM_BYTES, MARK_BYTES, VALUE_BYTES, MarkRecord, packing
-from ...spec.levels import LEVEL_RECEIPTS
 from ...spec.limits import BATCH_REPLIES_MAX, LOGGED_REPLY_BYTES_MAX, OWN_REPLIES_BYTES_MAX
 from ...spec.operations import COST_MAX, OP_MARKS, PUBLISHES
 from ..commands.apply import run
@@ -64,21 +63,14 @@ def mark_write(batch: Batch, client: Client, at: int) -> None:
     batch.marked_until = len(batch.body)
 
 
-def mark_script(batch: Batch, client: Client, at: int, reply: bytes, level: int) -> None:
+def mark_script(batch: Batch, client: Client, at: int, reply: bytes) -> None:
     """Mark the operations from `at` on, which a script has made. They don't show its reply."""
-    writes = bytes(batch.body[at:])
-    is_unsure = any(_is_unsure(writes, place, level) for place in op_places(writes, 0))
-    _add(batch, _next_mark(client, at, 0), _UNKNOWN if is_unsure or len(reply) > LOGGED_REPLY_BYTES_MAX else reply)
+    _add(batch, _next_mark(client, at, 0), _UNKNOWN if len(reply) > LOGGED_REPLY_BYTES_MAX else reply)
 
 
 def marks_of(batch: Batch) -> bytes:
     """Return what follows the writes in the batch's log entry."""
     return op_encode(OP_MARKS, 0, 0, batch.marks) if batch.marks else b""
-
-
-def _is_unsure(operations: bytes, at: int, level: int) -> bool:
-    # Whether the write has messages that may have died with the master, which no reply could say.
-    return level < LEVEL_RECEIPTS and op_has(operations[at : at + op_size(operations, at)], PUBLISHES)
 
 
 # --- at the origin
@@ -123,12 +115,12 @@ class Applier:
         for request in range(mark.request, mark.request + mark.writes):
             if at == len(value):
                 break
-            output = bytearray() if request >= known and not _is_unsure(value, at, self.dbs.level) else None
+            output = bytearray() if request >= known else None
             self.messages.is_asked = output is not None
             run(self.dbs, value, at, time_ms, client.resp, output)
             self.messages.is_asked = False
-            if request >= known:
-                stream.settle(_UNKNOWN if output is None else bytes(output))
+            if output is not None:
+                stream.settle(bytes(output))
             at += op_size(value, at)
         self.dbs.shared.failures.clear()  # the master counts these
         return at

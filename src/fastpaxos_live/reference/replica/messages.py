@@ -29,7 +29,6 @@ from .pushes import Pushes
 from .receipts import Receipts
 
 _RECORD = packing(PublishedRecord)
-_NO_RECORD = bytes(PUBLISHED_RECORD_BYTES)
 
 
 class Messages:
@@ -52,7 +51,7 @@ class Messages:
 
     def end_turn(self) -> None:
         """Send the messages: they go before the replies to their publishers, on one channel."""
-        if self.log.serving() and self.log.level() >= LEVEL_RECEIPTS:
+        if self.log.serving():
             self._follow_reign()
         self._send()
         if self.clock.now >= self.remind_at:
@@ -64,7 +63,7 @@ class Messages:
     def publish(self, channel: bytes, message: bytes, flags: int) -> int:
         """Send a message to all replicas, and return the number of its receivers."""
         is_logged = self.reader is None and not flags & PUBLISH_RELAYED
-        if is_logged and not self.log.serving() and self.dbs.level >= LEVEL_RECEIPTS:
+        if is_logged and not self.log.serving():
             self.arrivals.keep(channel, message, flags)  # the next epoch may have begun at the others
         else:
             self._add(channel, message, flags, is_logged)
@@ -74,7 +73,7 @@ class Messages:
         """Do the same for a message of an entry that no client of this master waits for."""
         if self.log.serving():  # its batch has timed out
             self._add(channel, message, flags, is_logged=True)
-        elif self.dbs.level >= LEVEL_RECEIPTS:
+        elif self.dbs.level >= LEVEL_RECEIPTS:  # an earlier entry is stored data, whose messages are long gone
             self.arrivals.keep(channel, message, flags)
         return self.pushes.count(channel, flags) if self.is_asked else 0
 
@@ -85,15 +84,13 @@ class Messages:
         self._outbox += op_encode(OP_PUBLISH, flags, 0, [(channel, message)])
         if is_logged:
             self._logged_at = self.log.applied()
-        elif self.receipts.number:
+        else:
             self.receipts.awaited = self.serial + 1
             if self.reader is not None:
                 self._read_serial = self.serial + 1
                 self.reader.awaited_serial = self._read_serial if self.log.quorum() > 1 else 0
         if self._epoch == self.arrivals.newest[0]:
             self.pushes.note_message(channel, message, flags)
-        elif not self.receipts.number:  # it may be confirmed, although a later master has published
-            self.pushes.lose(spec.LOST_ON_THE_WAY)
         if self.dbs.shared.cluster.map and not flags:
             self.pushes.note_relay(channel, message)
             self._fetched_at = self.clock.now + spec.RELAY_US
@@ -103,7 +100,7 @@ class Messages:
         self._follow_reign()
         self._send()
         self.serial += 1
-        self.receipts.awaited = self.serial if self.receipts.number else 0
+        self.receipts.awaited = self.serial
         self._remind(is_news=True)
         self.pushes.lose(spec.LOST_BETWEEN_CELLS)
 
@@ -116,7 +113,7 @@ class Messages:
             self.arrivals.newest = max(self.arrivals.newest, (epoch, 0))
         if log.serving() and self._reign != (log.number(), log.members_instance()):
             self._reign, self.remind_at = (log.number(), log.members_instance()), 0
-            self.receipts.begin_count(log.number() if log.level() >= LEVEL_RECEIPTS else 0)
+            self.receipts.begin_count(log.number())
 
     def have_arrived(self) -> bool:
         """Return whether this master can hand over without a loss of its clients' messages."""
@@ -144,29 +141,28 @@ class Messages:
             self._send_frame(is_split=False)
 
     def _send_frame(self, is_split: bool) -> None:
-        log, receipts, payload, more = self.log, self.receipts, bytes(self._outbox), {}
-        if receipts.number:
-            payload += _RECORD.pack(receipts.awaited, self._logged_at - is_split, self.pushes.relays)
-            more = {"sent": receipts.number, "commit": log.applied(), "flags": int(is_split)}
-            receipts.note_sent(log.applied(), self._epoch)
-        revision = self.pushes.users_revision()
-        frame = log.frame(PUBLISHED, number=self._epoch, instance=self.serial, extra=revision, payload=payload, **more)
+        log, receipts = self.log, self.receipts
+        payload = bytes(self._outbox) + _RECORD.pack(receipts.awaited, self._logged_at - is_split, self.pushes.relays)
+        receipts.note_sent(log.applied(), self._epoch)
+        frame = log.frame(
+            PUBLISHED, number=self._epoch, instance=self.serial, extra=self.pushes.users_revision(),
+            sent=receipts.number, commit=log.applied(), flags=int(is_split), payload=payload)
         for peer in range(1, REPLICAS_MAX + 1):
             if log.is_open(peer, 1):
                 log.send(peer, 1, frame)
 
     def on_frame(self, peer: int, frame: Frame) -> bool:
         """Take the messages of a master; return False if no replica sends such a frame."""
-        end = len(frame.payload) - PUBLISHED_RECORD_BYTES * bool(frame.sent)
-        if end < 0 or frame.sent and not frame.number:
+        if not frame.sent:  # from a former master that has missed the rise to LEVEL_RECEIPTS, and its epoch's end
+            return True
+        if (end := len(frame.payload) - PUBLISHED_RECORD_BYTES) < 0 or not frame.number:
             return False
-        at, published = 0, Published(frame, frame.payload[:end], *_RECORD.unpack(frame.payload[end:] or _NO_RECORD))
+        at, published = 0, Published(frame, frame.payload[:end], *_RECORD.unpack(frame.payload[end:]))
         while at < end:
             if not (size := sound_size(published.messages, at, PUBLISHES, {})):
                 return False
             at += size
-        if frame.sent:
-            self.log.note_serial(frame.sent, frame.number, published.awaited, frame.commit)
+        self.log.note_serial(frame.sent, frame.number, published.awaited, frame.commit)
         if published.awaited and (not end or published.awaited == frame.instance):
             self.receipts.owe(peer, frame.sent, frame.number, published.awaited)
         self.arrivals.add(published)
@@ -181,7 +177,7 @@ class Messages:
 
     def open_epoch(self, last: tuple[int, int]) -> None:
         """Apply the entry of an epoch. No earlier message after `last` was confirmed, unless that is zeroes."""
-        if self.dbs.level >= LEVEL_RECEIPTS:
+        if self.dbs.level >= LEVEL_RECEIPTS:  # no message precedes the first epoch of a new or raised cell
             was_master = self.receipts.number > 0 and self._epoch == self.arrivals.newest[0]
             self.arrivals.end_epoch(last, was_master)
         self.arrivals.take_early()

@@ -12,7 +12,6 @@ from ...interfaces import Notice
 from ...spec import pushes as spec
 from ...spec.errors import ERR_CALL
 from ...spec.formats import PositionRecord, packing
-from ...spec.levels import LEVEL_RECEIPTS
 from ..commands.request import CALL, READ, REPLY, WRITE, may_call
 from ..log.paxos import PaxosLog
 from ..store.databases import Databases
@@ -154,7 +153,7 @@ class Pushes:
 
     def note_position(self, epoch: int, serial: int, logged: int, detail: int = 0) -> None:
         """Tell the driver that it has had all messages up to here, if that is so."""
-        if self.notes_positions and not self._held and self.dbs.level >= LEVEL_RECEIPTS:
+        if self.notes_positions and not self._held:
             data = _POSITION.pack(epoch, serial, logged)
             self._add(Notice(spec.NOTICE_POSITION, spec.NOBODY_ID, detail, 0, b"", data))
 

@@ -324,7 +324,7 @@ class Scripts:
                 mark_write(batch, client, first)  # the origin can make its reply, however long that is
             # Without a mark, a script that only read gets an error there if the master dies after a later write.
             elif writes or batch.count and len(reply) <= READ_MARKED_BYTES_MAX:
-                mark_script(batch, client, first, reply, self.log.level())
+                mark_script(batch, client, first, reply)
         batch.requests += 1
         batch.hook(SCRIPT_HOOK, client, client.command, len(writes).to_bytes(4, "little") + reply)
         return True

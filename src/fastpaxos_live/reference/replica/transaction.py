@@ -35,7 +35,6 @@ from ...codec.reply import OK, null_array
 from ...interfaces import DEFERRED
 from ...spec.errors import ERR_LONG_TRANSACTION, ERR_SESSION_EXEC, ERR_SESSION_LATE, ERR_TRANSACTION_KEYS
 from ...spec.formats import OP_BYTES
-from ...spec.levels import LEVEL_MANY_PARTS
 from ...spec.limits import DATABASES_MAX, NUMBER_BYTES, REQUEST_KEYS_MAX, UNCOUNTED
 from ...spec.numbering import NUMBERS
 from ...spec.operations import MANY_PARTS_MAX, MULTIOP_PLAIN, OP_LITERAL, OP_MULTIOP, PARTS, PARTS_BYTES_MAX, PARTS_MAX
@@ -250,8 +249,6 @@ class Transactions:
             return False
         _, _, arg, [(_, parts)] = op_decode(data, 0)
         numbers, count = data[size:], op_counts(arg)[1]
-        if len(numbers) == count:  # from a follower of 0.7.0 that has not applied the rise to level 2 yet
-            numbers = b"".join(number.to_bytes(NUMBER_BYTES, "little") for number in numbers)
         if len(numbers) != NUMBER_BYTES * count:
             return False
         client.command = "exec"
@@ -314,8 +311,7 @@ class Transactions:
         _, _, arg, [(_, parts)] = op_decode(client.data, 0)
         counts, count = [*op_counts(arg)], queue.recalled_count
         counts[0] += count
-        lacks_level = sum(counts) > PARTS_MAX and self.log.level_served() < LEVEL_MANY_PARTS  # that stage is past
-        if lacks_level or _refusal(client, sum(counts), len(queue.recalled) + len(parts), op_keys(client.data) + count):
+        if _refusal(client, sum(counts), len(queue.recalled) + len(parts), op_keys(client.data) + count):
             queue.watch_stream = RECALLED  # which names no stream, so the transaction fails
             return False
         numbers = client.data[op_size(client.data, 0) :]

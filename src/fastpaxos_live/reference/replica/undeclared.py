@@ -4,8 +4,8 @@ Only the master sees these keys. It tells the connection's replica before the re
 
 The keys come with the master's last applied instance, and count among the bytes of the replies, so no reply passes
 their loss. If the follower has applied no later instance, it notes them. Otherwise it invalidates them after the reply.
-It invalidates all keys if they are too many or have found the channel full, if a reply comes from the log (marks.py),
-and below level 8.
+It invalidates all keys if they are too many or have found the channel full, or if a reply comes from the log
+(marks.py).
 """
 
 from collections.abc import Callable
@@ -14,10 +14,9 @@ from ...codec.check import sound_size
 from ...codec.frames import Frame
 from ...codec.ops import declared_keys, op_count, op_decode, op_encode, part_keys
 from ...spec.formats import ITEM_BYTES, STREAM_REPLIES, STREAM_UNDECLARED
-from ...spec.levels import LEVEL_UNDECLARED
 from ...spec.operations import OP_EXISTS
 from ...spec.pushes import CACHING_OUTDATED, CACHING_PERHAPS, MARK_TRACKED, UNDECLARED_BYTES_MAX
-from .client import NEEDS_SCRIPT, Client
+from .client import Client
 from .pushes import Pushes
 
 ALL_KEYS = op_encode(OP_EXISTS, 0, 0, [])
@@ -81,15 +80,6 @@ class Undeclared:
         return is_sent
 
     # --- at the connection's replica
-    def are_wanted(self, client: Client) -> bool:
-        """Return whether the master is to be asked for them."""
-        return client.marks & MARK_TRACKED > 0 and self._pushes.dbs.level >= LEVEL_UNDECLARED
-
-    def on_forwarded(self, client: Client) -> None:
-        """Note a request of a marked connection."""
-        if client.needs & NEEDS_SCRIPT and not self.are_wanted(client):
-            self.invalidate_all(client)
-
     def on_frame(self, client: Client, frame: Frame) -> None:
         keys = frame.payload
         is_sound = keys and sound_size(keys, 0, {OP_EXISTS}, {}) == len(keys)

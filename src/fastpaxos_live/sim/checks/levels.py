@@ -23,8 +23,8 @@ from .invariants import Violation
 from .trace import frames_of
 
 # What each level brought is listed here again, so that a wrong row of the product's tables shows.
-FORMAT_LEVELS = {4: 1, 5: 2, 6: 3, 7: 4, 8: 5, 9: 6, 10: 7, 11: 8}
-SNAPSHOT_LEVELS = {2: 1, 3: 2, 4: 3, 5: 4, 6: 5, 7: 6, 8: 7, 9: 8}
+FORMAT_LEVELS = {4: 1, 5: 2, 6: 3, 7: 4, 8: 5, 9: 6, 10: 7, 11: 8, 12: 9}
+SNAPSHOT_LEVELS = {2: 1, 3: 2, 4: 3, 5: 4, 6: 5, 7: 6, 8: 7, 9: 8, 10: 9}
 FIELD_LEVELS = {"end": 2, "origin": 4, "crashed": 8, "absent": 8}  # of meta.json
 OPCODE_LEVELS = {36: 2, 53: 2, 54: 2, 55: 2, 56: 2, 58: 2, 57: 3, 60: 2, 61: 2}
 OPCODE_LEVELS |= dict.fromkeys(range(80, 211), 2)  # on collections
