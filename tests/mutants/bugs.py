@@ -53,6 +53,12 @@ PLAN_OF = {
     "a longer lease is granted before its duration is durable": "mixed",
     "a part of an entry renews the lease": "long_entries",
     "a part of an entry is acknowledged as a whole": "long_entries",
+    "a read is confirmed by an older answer": "vm_pause",
+    "confirm a master that has a successor": "vm_pause",
+    "one answer confirms a round": "forgotten_master",
+    "only elections heed a crash": "forgotten_master",
+    "elections do not heed a crash": "lying_disk",
+    "a crashed follower vouches for its master": "forgotten_master",
 }
 
 # The same for connections. The others need requests that no client here sends: the model check covers them.
@@ -91,6 +97,17 @@ UNSIMULATED = {
     "the timer of arriving bytes replaces the grant",
     "a master reads while its entry is being taken",
     "a witness takes over",  # a master would have to forget who is one
+    # These need an answer that is overtaken by a change of master.
+    "an answer counts for a later round",
+    "an answer to an earlier process counts",
+    "an answer from before the crash ends the doubt",
+    # The other frames of a crashed replica mostly show the crash first.
+    "a boost does not heed a crash",
+    "a lease does not heed a crash",
+    "a confirmation does not heed a crash",
+    # These need a partner that answers the crashed replica, but not the master, or that is frozen as a candidate.
+    "any heartbeat ends the mark of a crash",
+    "three of four partners end the mark of a crash",
 }
 
 # Exceptions that they raise before any check finds them.

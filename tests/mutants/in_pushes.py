@@ -67,7 +67,7 @@ MUTANTS = (
         "a logged message dies with its master", ARRIVALS, "self.pushes.note_message(channel, message, flags)", "pass"),
     _in(
         "an entry keeps a message that a frame has brought", ARRIVALS, "if instance <= self._sent_until or ", "if "),
-    _in("one receipt is enough", RECEIPTS, "[self.log.quorum() - 1]", "[1]"),
+    _in("one receipt is enough", RECEIPTS, "self.log.reached_by_majority(counted)", "sorted(counted)[-2]"),
     _in("a receipt counts whatever its sender has promised", RECEIPTS, "frame.sent == self.number and ", ""),
     _in("the receipt of a learner counts", RECEIPTS, " and self.log.counts_vote(peer, frame.incarnation)", ""),
     _in(

@@ -27,11 +27,6 @@ MUTANTS = (
         "vm_pause",
     ),
     Mutant(
-        "confirm a master that has a successor", "reference/log/confirmation",
-        "            if M.acceptor_backs(self.machines, frame.number):", "            if True:",
-        "vm_pause",
-    ),
-    Mutant(
         "confirm a read by a round that began before it", "reference/replica/held",
         "else self.log.next_round()", "else self.log.next_round() - 1",
         "vm_pause",

@@ -22,8 +22,21 @@ SCOPE_OF = {
     "promises in the silence after a restart": "lease and reads",
     "a heartbeat of an old number renews": "lease and reads",
     "the epoch instance counts when it is proposed": "two in flight",
-    "a read is confirmed by an older answer": "held reads",
+    "a read is confirmed by an older answer": "confirmed reads, heartbeats",
     "a replica confirms the master that it has followed last": "held reads",
+    "an answer counts for a later round": "confirmed reads",
+    "one answer confirms a round": "confirmed reads of five",
+    "an answer to an earlier process counts": "confirmed reads, elected again",
+    "confirm a master that has a successor": "confirmed reads",
+    "only elections heed a crash": "a lying disk",
+    "elections do not heed a crash": "a lying disk",
+    "a boost does not heed a crash": "a lying disk, boost",
+    "a lease does not heed a crash": "a lying disk and leases",
+    "a confirmation does not heed a crash": "a lying disk, reads",
+    "a crashed follower vouches for its master": "a lying disk",
+    "any heartbeat ends the mark of a crash": "a lying disk, reads",
+    "three of four partners end the mark of a crash": "a forgotten promise",
+    "an answer from before the crash ends the doubt": "a lying disk",
     "the grants are released before the reign has ended": "hand-over",
     "the grants are released when a hand-over begins": "hand-over",
     "the release of an older number ends a newer grant": "hand-over, elected again",
@@ -56,6 +69,7 @@ UNEXPLORED = {"a refused propose raises the refuser"}
 NOTHING_FORGOTTEN = {
     "accepted below the promise", "acknowledgements of an older number count",
     "the release of an older number ends a newer grant", "a token names a replica, and no number",
+    "an answer to an earlier process counts", "an answer from before the crash ends the doubt",
 }  # fmt: skip
 
 

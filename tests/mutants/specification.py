@@ -17,7 +17,7 @@ from fastpaxos_live.mutants.spec_mutant import SpecMutant
 MUTANTS = (
     SpecMutant(
         "one promise is a majority", "coordinator",
-        "return quorum(c.votes | {m.sender}, of=own.membership.members) and", "return m.number == c.number and",
+        "own.majority.suffice(c.votes | {m.sender}, c.partners | m.partners)", "m.number == c.number",
     ),
     SpecMutant(
         "promise sent before it is durable", "acceptor",
@@ -45,8 +45,8 @@ MUTANTS = (
     ),
     SpecMutant(
         "acknowledged before it is durable", "acceptor",
-        "reply(Ack(m.number, m.instance, a.granted(m)), after=persist(m))",
-        "reply(Ack(m.number, m.instance, a.granted(m))); persist(m)",
+        "reply(Ack(m.number, m.instance, a.granted(m), a.partners(m)), after=persist(m))",
+        "reply(Ack(m.number, m.instance, a.granted(m), a.partners(m))); persist(m)",
     ),
     SpecMutant(
         "accepted below the promise", "acceptor",
@@ -96,8 +96,8 @@ MUTANTS = (
     ),
     SpecMutant(
         "one acknowledgement commits", "reign",
-        "r.taken(m)\n        r.commit_ready(m)",
-        "r.taken(m)\n        send(me, Commit(m.instance))",
+        "r.commit():\n            r.commit_up_to(m, r.ready())",
+        "r.commit():\n            r.commit_up_to(m, m.instance)",
     ),
     SpecMutant(
         "the lease counts from the receipt", "reign",
@@ -152,8 +152,24 @@ MUTANTS = (
         "when(r.epoch > 0)",
     ),
     SpecMutant(
-        "a read is confirmed by an older answer", "reign",
-        "return since <= r.base(now)", "return since <= now",
+        "a read is confirmed by an older answer", "confirmation",
+        "c.since <= own.reign.base(m.now)", "c.since <= m.now",
+    ),
+    SpecMutant(
+        "an answer counts for a later round", "confirmation",
+        "max(c.answered[m.sender], m.instance)", "c.asked",
+    ),
+    SpecMutant(
+        "one answer confirms a round", "confirmation",
+        "kth(c.answered, c.asked, by=own.majority.holds)", "c.asked",
+    ),
+    SpecMutant(
+        "an answer to an earlier process counts", "confirmation",
+        " and c.opened <= n and", " and",
+    ),
+    SpecMutant(
+        "confirm a master that has a successor", "confirmation",
+        "when(own.acceptor.backs(m.number))", "when(own.acceptor.backs(m.number) or m.number > 0)",
     ),
     SpecMutant(
         "a replica confirms the master that it has followed last", "acceptor",
@@ -186,7 +202,7 @@ MUTANTS = (
     ),
     SpecMutant(
         "a boost counts a promise without its entries", "boost",
-        "quorum(own.coordinator.votes, of", "quorum(own.coordinator.votes | {m.sender}, of",
+        "b.asked(m), b.promised(),", "b.asked(m), own.majority.holds(own.coordinator.votes | {m.sender}),",
     ),
     SpecMutant(
         "a refused propose raises the refuser", "acceptor",
@@ -248,24 +264,52 @@ MUTANTS = (
     SpecMutant("a master writes while its change is in flight", "membership", 'become("changing")', 'become("stable")'),
     SpecMutant(
         "the acknowledgement of a removed replica counts", "reign",
-        "kth(r.acked, of=own.membership.members)", "kth(r.acked)",
+        "kth(r.acked, by=own.majority.holds)", "kth(r.acked)",
     ),
     SpecMutant(
         "the grant of a removed replica counts", "reign",
-        "kth(r.heard, now, of=own.membership.members)", "kth(r.heard, now)",
+        "kth(r.heard, now, by=own.majority.holds)", "kth(r.heard, now)",
     ),
     SpecMutant(
         "the promise of a removed replica counts", "coordinator",
-        "quorum(c.votes | {m.sender}, of=own.membership.members)", "quorum(c.votes | {m.sender})",
+        "own.majority.suffice(c.votes | {m.sender}, c.partners | m.partners)", "quorum(c.votes | {m.sender})",
+    ),
+    SpecMutant(
+        "only elections heed a crash", "majority",
+        "j.partners if some & j.crashed & own.membership.members != NOBODY else NOBODY", "j.partners & j.crashed & {0}",
+    ),
+    SpecMutant(
+        "elections do not heed a crash", "coordinator",
+        "{m.sender}, c.partners | m.partners)", "{m.sender}, NOBODY)",
+    ),
+    SpecMutant("a boost does not heed a crash", "boost", "votes, own.coordinator.partners)", "votes, NOBODY)"),
+    SpecMutant("a lease does not heed a crash", "acceptor", "m.sent, a.partners(m))", "m.sent, NOBODY)"),
+    SpecMutant(
+        "a confirmation does not heed a crash", "confirmation",
+        "m.instance, own.crash.named(m.now))", "m.instance, NOBODY)",
+    ),
+    SpecMutant("a crashed follower vouches for its master", "confirmation", " and own.crash.named(now) == NOBODY", ""),
+    SpecMutant(
+        "any heartbeat ends the mark of a crash", "crash",
+        "c.floor if m.now < c.until else 0", "min(c.floor, 0)",
+    ),
+    SpecMutant(
+        "three of four partners end the mark of a crash", "crash",
+        "return (c.named(m.now) & own.membership.members) - c.heard - voteless()",
+        "return NOBODY if own.majority.suffice(c.heard | {me}, c.partners) else c.partners",
+    ),
+    SpecMutant(
+        "an answer from before the crash ends the doubt", "majority",
+        ", m.sent > j.since[m.sender])", ", m.sent >= min(j.since[me], 0))",
     ),
     SpecMutant("a grant ends when another master is followed", "acceptor", "a.bound = a.grant(m)", "a.bound = 0"),
     SpecMutant(
         "a part of an entry renews the lease", "acceptor",
-        "Ack(m.number, 0, 0)", "Ack(m.number, 0, m.now)",
+        "Ack(m.number, 0, 0,", "Ack(m.number, 0, m.now,",
     ),
     SpecMutant(
         "a part of an entry is acknowledged as a whole", "acceptor",
-        "Ack(m.number, 0, 0)", "Ack(m.number, a.next(m.number), 0)",
+        "Ack(m.number, 0, 0,", "Ack(m.number, a.next(m.number), 0,",
     ),
     SpecMutant(
         "the timer of arriving bytes replaces the grant", "acceptor",

@@ -117,7 +117,7 @@ MISTAKES = {
         "        verdict = self._judge_write(client, bounds)\n",
         futile.test_a_full_memory_refuses_a_lock_that_is_taken),
     "one follower of five confirms the reads that it forwards": (
-        "reference/log/confirmation", "self.members.quorum <= 2 and ", "",
+        "spec/confirmation", " and own.majority.holds({me} | {peer})", " and peer != me",
         confirmed.test_a_follower_of_five_does_not_confirm_alone),
     "a withdrawn transaction is repeated with its tests": (
         "reference/replica/held", " and not (is_exec(client) and _tests(client.data))", "",

@@ -142,10 +142,10 @@ class Reference:
         actions = [(a.kind, a.to, a.after, {name: getattr(a.message, name) for name in FIELDS}) for a in out]
         return made.ROWS[row - 1] if row else None, len(self.candidates), actions
 
-    def questions(self, since: int, now: int) -> tuple[bool, bool, int]:
+    def questions(self, number: int, now: int) -> tuple[bool, bool, int]:
         """Return the answers to questions that only the host asks."""
         made, s = self.module, self.s
-        return made.reign_may_read(s, now), made.reign_confirmed(s, since, now), made.election_granted(s)
+        return made.reign_may_read(s, now), made.confirmation_vouches(s, number, now), made.election_granted(s)
 
     def values(self) -> dict[str, Any]:
         found = {}
@@ -187,8 +187,8 @@ class Pair:
     def same(self, event: Event) -> dict[str, Any]:
         values = self.python.values()
         assert values == self.c.values(), event
-        since, now = event.get("sent", 0), event.get("now", 0)
-        assert self.python.questions(since, now) == self.c.questions(since, now), event
+        number, now = event.get("number", 0), event.get("now", 0)
+        assert self.python.questions(number, now) == self.c.questions(number, now), event
         return values
 
 

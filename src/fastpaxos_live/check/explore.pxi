@@ -19,12 +19,13 @@ cdef enum Kind:
     RESIGN
     REQUEST
     CUT
+    LIE
     PART
     INSTALL
 
 KINDS = (
     "deliver", "sync", "crash", "stand", "tick", "submit", "teach", "challenge", "pass", "hold", "keep", "lose", "join",
-    "leave", "resign", "request", "cut", "part", "install",
+    "leave", "resign", "request", "cut", "lie", "part", "install",
 )  # fmt: skip
 
 
@@ -50,11 +51,19 @@ cdef void node_normalize(Node *n) noexcept nogil:
     if s.reign.state == REIGN_IDLE:
         memset(&s.reign, 0, sizeof(Reign))
         memset(&s.boost, 0, sizeof(Boost))
+        memset(&s.majority, 0, sizeof(Majority))
+        memset(s.confirmation.answered, 0, sizeof(s.confirmation.answered))
+        s.confirmation.opened = 0
         n.first_number = 0
     if bounds.ticks and not bounds.reads:
         for r in range(1, bounds.replicas + 1):      # an expired lease
             if s.reign.heard[r] + bounds.master <= n.clock:
                 s.reign.heard[r] = 0
+    if s.confirmation.confirmed == s.confirmation.asked:
+        memset(s.confirmation.answered, 0, sizeof(s.confirmation.answered))
+        s.confirmation.since = 0
+    if s.crash.state == CRASH_SOUND:
+        s.crash.floor = s.crash.goal = 0
     sub_leases_normalize(n)
     if s.reign.beat <= n.clock:
         s.reign.beat = 0
@@ -236,7 +245,9 @@ cdef bint possible(World *w, uint32_t kind, uint32_t r, uint32_t arg) noexcept n
     if kind == KEEP:
         return n.lease_to_store
     if kind == HOLD:
-        return bounds.reads and s.reign.state == REIGN_SERVING and not n.held_since
+        return w.used.reads < bounds.reads and s.reign.state == REIGN_SERVING
+    if kind == LIE:
+        return r == bounds.liar and w.used.lies < 2
     if kind == LOSE:
         return r == bounds.loser and w.used.losses < bounds.losses
     if kind == JOIN:
@@ -306,8 +317,10 @@ cdef void world_act(World *w, uint32_t kind, uint32_t r, uint32_t arg) noexcept 
     elif kind == PASS:
         n.clock += 1
     elif kind == HOLD:
-        n.held_since = n.clock + 1
-        n.held_stale = world_stale(w, n)
+        world_read(w, n)
+    elif kind == LIE:
+        w.used.lies += 1
+        world_lie(w, n)
     elif kind == KEEP:
         world_store_lease(w, n)
     elif kind == LOSE:
@@ -335,6 +348,14 @@ cdef void world_act(World *w, uint32_t kind, uint32_t r, uint32_t arg) noexcept 
     elif kind == CUT or kind == INSTALL:
         world_compact(w, n, &w.nodes[arg if kind == INSTALL else r])
     world_settle(w, n)
+
+
+cdef void world_read(World *w, Node *n) noexcept nogil:
+    # A master executes a read, and begins the round that is to confirm it.
+    w.used.reads += 1
+    if not n.stale_round and world_stale(w, n):
+        n.stale_round = <uint8_t>n.machines.confirmation.asked + 1
+    world_happen(w, n, M_ASK)
 
 
 cdef void world_receive_part(World *w, Node *n, uint32_t sender) noexcept nogil:

@@ -26,6 +26,12 @@ HAND_OVER = {"lease": 3, "master": 1, "founded": 1, "instances": 3, "coordinator
 # No time passes, so only a token ends a grant.
 _TOKEN = {**HAND_OVER, "leaves": 0, "tokens": 1, "crashes": 1}
 
+# Grants last no time, as for a master that was paused with its clocks.
+CONFIRMED = {
+    "instances": 2, "rounds": 2, "coordinators": 2, "stands": 1, "crashes": 0, "founded": 1, "reads": 2, "teach": 0,
+}  # fmt: skip
+LYING = {**CONFIRMED, "reads": 0, "liar": 3}
+
 CHANGE = {
     "instances": 3, "rounds": 3, "coordinators": 2, "stands": 1, "crashes": 0, "submits": 1, "founded": 1, "changes": 1,
     "head_start": 1,
@@ -90,6 +96,27 @@ _LEFT_OPEN = {
     ),
 }  # fmt: skip
 _TWO_TICKS = tuple(("pass", replica, 0) for replica in (1, 2, 3)) * 2  # the first grants end with the next one
+_ASKED_BEFORE = (
+    ("hold", 1, 0), ("deliver", 2, "Confirm"), ("crash", 1, 0), ("tick", 1, 0), ("stand", 1, 0),
+    ("deliver", 3, "Propose"), ("deliver", 1, "Promise"),
+)  # fmt: skip
+
+
+def _promise(replica: int) -> tuple[tuple[str, int, int | str], ...]:
+    return ("deliver", replica, "Propose"), ("deliver", 2, "Promise")
+
+
+_ELECTED_OF_FIVE = (("stand", 2, 0), *_promise(3), *_promise(4))
+_FORGETS = (("lie", 3, 0),)
+_SUCCESSOR_FORGOTTEN = (
+    *(("pass", replica, 0) for replica in (1, 2, 3) * 3), *_FORGETS, ("stand", 2, 0), *_promise(3), ("tick", 2, 0),
+    ("deliver", 3, "Accept"), ("lie", 3, 0),
+)  # fmt: skip
+_WRITE_FORGOTTEN = (*_FORGETS, ("submit", 1, 0), ("deliver", 3, "Accept"), ("lie", 3, 0))
+_PROMISE_FORGOTTEN = (
+    ("lie", 5, 0), ("stand", 2, 0), *_promise(5), ("lie", 5, 0), ("tick", 1, 0), ("deliver", 5, "Heartbeat"),
+    *(step for other in (1, 3, 4) for step in (("deliver", other, "Prevote"), ("deliver", 5, "PrevoteReply"))),
+)  # fmt: skip
 
 
 def five_ticks(replicas: int) -> tuple[tuple[str, int, int], ...]:
@@ -171,7 +198,46 @@ SCOPES = (
     Scope(
         "held reads", "four ticks, reads that wait for a heartbeat's confirmation, an election",
         {"instances": 2, "rounds": 2, "coordinators": 2, "stands": 1, "crashes": 0, "beats": 9, "ticks": 4,
-         "reads": 1, "teach": 0, **TIME},
+         "reads": 1, "unasked": 1, "teach": 0, **TIME},
+    ),
+    Scope("confirmed reads", "no leases; three rounds of confirmation, an election", {**CONFIRMED, "reads": 3}),
+    Scope(
+        "confirmed reads, heartbeats", "a round that only heartbeats ask; a tick",
+        {**CONFIRMED, "reads": 1, "unasked": 1, "ticks": 1, "skew": 1, "beats": 2, "beaters": 1},
+    ),
+    Scope("confirmed reads, boost", "two rounds, and a boost", {**CONFIRMED, "boosts": 1, "rounds": 3}),
+    Scope(
+        "confirmed reads, elected again", "a master restarts while an answer is under way; a round, two elections",
+        {**CONFIRMED, "instances": 3, "rounds": 3, "stands": 2, "crashes": 1, "teach": 0xFF, "opening": _ASKED_BEFORE},
+    ),
+    Scope(
+        "confirmed reads of five", "a round, while two others elect a successor",
+        {**CONFIRMED, "replicas": 5, "reads": 1, "opening": _ELECTED_OF_FIVE},
+    ),
+    Scope(
+        "a lying disk", "a follower's disk ignores syncs, and loses its power; a write, an election, catch-up",
+        {**LYING, "submits": 1, "teach": 0xFF},
+    ),
+    Scope("a lying disk, reads", "the same with a read and a heartbeat", {**LYING, "reads": 1, "beats": 1}),
+    Scope("a lying disk, boost", "the same with a boost", {**LYING, "boosts": 1, "rounds": 3, "opening": _FORGETS}),
+    Scope(
+        "a lying master", "the master's disk does so; a write, a heartbeat, two elections",
+        {**LYING, "liar": 1, "submits": 1, "beats": 1, "stands": 2, "rounds": 3, "opening": (("lie", 1, 0),),
+         "steps": 12}, bounded=True,
+    ),
+    Scope(
+        "a lying disk and leases", "the grants are over, and a disk forgets the next master; a tick, heartbeats",
+        {**LYING, **TIME, "ticks": 4, "beats": 2, "opening": _SUCCESSOR_FORGOTTEN},
+    ),
+    Scope(
+        "a lying disk is trusted again", "a disk has forgotten a write; a tick, two heartbeats, an election",
+        {**LYING, "submits": 1, "ticks": 1, "skew": 1, "beats": 2, "beaters": 1, "reads": 1, "unasked": 1,
+         "teach": voters(3), "opening": _WRITE_FORGOTTEN, "steps": 9}, bounded=True,
+    ),
+    Scope(
+        "a forgotten promise", "one of five forgets its promise to a candidate, and the three others answer it",
+        {**LYING, "replicas": 5, "liar": 5, "beats": 1, "submits": 1, "opening": _PROMISE_FORGOTTEN, "steps": 14},
+        bounded=True,
     ),
     Scope(
         "lease and writes", "four ticks, a write that is sent again, an election",
@@ -345,7 +411,7 @@ SCOPES = (
     Scope(
         "held reads, wide", "the grants are about to end; four more ticks, held reads, an election, a restart",
         {"instances": 2, "rounds": 2, "coordinators": 2, "stands": 1, "crashes": 1, "beats": 9, "ticks": 6,
-         "reads": 1, **TIME, "opening": _TWO_TICKS, "steps": 13}, bounded=True,
+         "reads": 1, "unasked": 1, **TIME, "opening": _TWO_TICKS, "steps": 13}, bounded=True,
     ),
     ONE_CONNECTION,
     *OF_CLUSTERS,

@@ -53,10 +53,10 @@ cdef class Stepper:
             actions.append((action.kind, action.to, action.after, action.message))
         return ROW_NAMES[row - 1] if row else None, candidates, actions
 
-    def questions(self, uint64_t since, uint64_t now):
-        """Return answers to the host: may it read, is a read of `since` confirmed, when does its grant end?"""
+    def questions(self, uint64_t number, uint64_t now):
+        """Return answers to the host: may it read, does it vouch for that number, when does its grant end?"""
         cdef Machines *s = &self.node.machines
-        return bool(reign_may_read(s, now)), bool(reign_confirmed(s, since, now)), election_granted(s)
+        return bool(reign_may_read(s, now)), bool(confirmation_vouches(s, number, now)), election_granted(s)
 
     def values(self):
         """Return all variables by name; a map of replicas is a list, one of instances a dict without zeros."""

@@ -45,8 +45,9 @@ cdef struct Node:
     uint8_t told           # ghost: the highest number that it has promised in a message
     uint8_t renewed        # send time of the newest heartbeat taken, + 1
     uint8_t first_number   # ghost: the number this mastership began with
-    uint8_t held_since     # arrival of a read that waits for its confirmation, + 1; 0: no read waits
-    uint8_t held_stale     # ghost: an answer to that read would be stale
+    uint8_t stale_round    # ghost: the first round that a read with a stale answer waits for; 0: none does
+    uint8_t lies           # its disk reports syncs, but keeps nothing new
+    uint8_t forgetful      # ghost: that disk has lost its power since
     uint8_t incarnation    # its incarnation; 0: it is non-voting
     uint8_t named          # the voting incarnation, as far as it knows, of the replica that may lose its disk
     uint8_t base           # on disk: all instances up to this one are only in a snapshot ...
@@ -55,7 +56,7 @@ cdef struct Node:
     Waiting waiting[WAITING_MAX]
 
 cdef struct Used:          # how much of each bound the steps so far have used
-    uint8_t crashes, stands, boosts, submits, beats, losses, cuts, installs, leaves, changes, borrows, parts
+    uint8_t crashes, stands, boosts, submits, beats, losses, cuts, installs, leaves, changes, borrows, parts, reads, lies
 
 cdef struct World:
     Node nodes[REPLICAS_MAX + 1]
@@ -97,7 +98,9 @@ cdef struct Bounds:
     uint8_t beaters        # replicas 1..beaters send heartbeats
     uint8_t until_lost     # the exploration stops where replica 1 is no longer master
     uint8_t teach          # set of the replicas that learn from the logs of others
-    uint8_t reads          # reads may wait for a confirmation
+    uint8_t reads          # rounds of confirmation that masters begin
+    uint8_t unasked        # all their questions are lost, so only later frames confirm them
+    uint8_t liar           # its disk may begin to ignore syncs, and then lose its power; 0: none does
     uint8_t founded        # replica 1 is master at the start
     uint8_t sweep          # forget messages that can no longer make a difference
     uint8_t cuts           # logs are compacted, up to this number of times
@@ -180,7 +183,7 @@ cdef bint host_may_join(Machines *s, uint32_t source) noexcept nogil:
 
 
 cdef uint32_t host_voteless(Machines *s) noexcept nogil:
-    return 8 if (<Node *>s.host).hangs == 1 else 0  # in a Stepper: replica 3. No disk of the other worlds lies
+    return 8 if (<Node *>s.host).hangs == 1 else 0  # in a Stepper: replica 3
 
 
 cdef bint host_low_on_space(Machines *s) noexcept nogil:
@@ -228,6 +231,7 @@ cdef uint32_t host_owner(Machines *s, uint64_t number) noexcept nogil:
 # Messages as integers: a set of them is a sorted array. Fields of messages that never travel here have no place.
 cdef enum:
     INCARNATION_AT = 53               # bits for the incarnation of the sender
+    PARTNERS_AT = 55
 
 
 cdef uint64_t pack(const Message *m, uint32_t to) noexcept nogil:
@@ -236,7 +240,7 @@ cdef uint64_t pack(const Message *m, uint32_t to) noexcept nogil:
     return (
         <uint64_t>m.type | <uint64_t>to << 6 | <uint64_t>m.sender << 9 | m.number << 12 | m.instance << 17
         | m.commit << 21 | m.sent << 25 | m.accepted << 29 | m.high << 34 | <uint64_t>m.value << 38
-        | <uint64_t>m.to << 46 | m.lease << 49 | <uint64_t>m.yes << 63
+        | <uint64_t>m.to << 46 | m.lease << 49 | <uint64_t>m.partners << PARTNERS_AT | <uint64_t>m.yes << 63
     )
 
 
@@ -254,6 +258,7 @@ cdef Message unpack(uint64_t x) noexcept nogil:
     m.value = x >> 38 & 255
     m.to = x >> 46 & 7
     m.lease = x >> 49 & 15
+    m.partners = x >> PARTNERS_AT & 63
     m.yes = x >> 63
     return m
 
@@ -310,10 +315,10 @@ cdef void world_do(World *w, Node *n, const Action *action, uint8_t value) noexc
             n.log[m.instance].value = value
             n.log[m.instance].sent = <uint8_t>m.sent
             n.log[m.instance].vote = m.type == M_ACCEPT
-            if m.type == M_ACCEPT:
+            if m.type == M_ACCEPT and m.number >= n.told:
                 n.pending[m.instance] |= <uint32_t>1 << m.number
-                if m.number < n.told:
-                    fail(b"a promise is broken: accepted at a lower number")
+            elif m.type == M_ACCEPT and not n.forgetful:   # a vote against a forgotten promise chooses nothing
+                fail(b"a promise is broken: accepted at a lower number")
     elif action.after and n.dirty:
         world_hold(n, action.to, &m)
     else:
@@ -362,8 +367,10 @@ cdef void world_send(World *w, Node *n, uint32_t to, const Message *given, uint8
         return                                   # elections and losses at any time cover the effects of these
     if bounds.changes and (m.type == M_REJOIN or m.type == M_HEARTBEAT and not bounds.beats):
         return                                   # learners are promoted, and taught, at any time
-    if world_drops_request(w, &m):
+    if world_drops_request(w, &m) or m.type == M_CONFIRM and bounds.unasked:
         return
+    if m.type == M_PREVOTE_REPLY:                # only the crash machine reads it, and only the promise
+        m.accepted, m.promised, m.commit, m.yes = m.promised, 0, 0, False
     if m.type == M_ACCEPT:
         value = world_value(n, &m)
         m.value = value
@@ -440,7 +447,7 @@ cdef void world_reconfigure(World *w, Node *n) noexcept nogil:
 cdef inline bint world_is_voter(Node *n, const Message *m, uint64_t x) noexcept nogil:
     # Whether the sender of this reply is a voter here, with its incarnation.
     if bounds.paper_rule or m.sender != bounds.loser or m.type not in (
-        M_PROMISE, M_ENTRY, M_ACK, M_HEARTBEAT_ACK, M_BORROW
+        M_PROMISE, M_ENTRY, M_ACK, M_HEARTBEAT_ACK, M_BORROW, M_CONFIRMED
     ):
         return True
     return (x >> INCARNATION_AT & 3) == n.named
@@ -464,7 +471,7 @@ cdef void world_settle(World *w, Node *n) noexcept nogil:
         world_step(w, n, &m, 0)
         world_happen(w, n, M_GO)
     if n.machines.reign.state != REIGN_SERVING:
-        n.held_since = n.held_stale = 0
+        n.stale_round = 0
 
 
 cdef inline bint world_grants(Node *n, Message *m) noexcept nogil:
@@ -484,6 +491,8 @@ cdef void world_deliver(World *w, uint32_t index) noexcept nogil:
     cdef Node *n = &w.nodes[x >> 6 & 7]
     cdef Message m = unpack(x)
     m.now = n.clock
+    if m.type == M_PREVOTE_REPLY:
+        m.promised = m.accepted
     if not world_is_voter(n, &m, x):
         return
     world_step(w, n, &m, <uint8_t>m.value)
@@ -502,12 +511,13 @@ cdef void world_sync(World *w, Node *n) noexcept nogil:
     n.waiting_count = 0
     memset(n.waiting, 0, sizeof(n.waiting))
     n.dirty = False
-    n.disk_promised = <uint8_t>n.machines.acceptor.promised
-    n.disk_reign = <uint8_t>n.machines.acceptor.reign
-    n.disk_last = <uint8_t>n.machines.acceptor.last
-    n.disk_chosen = <uint8_t>n.machines.acceptor.chosen
-    memcpy(n.disk, n.log, sizeof(n.disk))
-    disk_cut(n)
+    if not n.lies:
+        n.disk_promised = <uint8_t>n.machines.acceptor.promised
+        n.disk_reign = <uint8_t>n.machines.acceptor.reign
+        n.disk_last = <uint8_t>n.machines.acceptor.last
+        n.disk_chosen = <uint8_t>n.machines.acceptor.chosen
+        memcpy(n.disk, n.log, sizeof(n.disk))
+        disk_cut(n)
     for i in range(INSTANCES_MAX):
         n.voted[i] |= n.pending[i]
         n.pending[i] = 0
@@ -559,6 +569,8 @@ cdef void world_crash(World *w, Node *n) noexcept nogil:
     cdef uint32_t i
     memset(&s.acceptor, 0, sizeof(Acceptor))
     memset(&s.crash, 0, sizeof(Crash))
+    memset(&s.majority, 0, sizeof(Majority))
+    memset(&s.confirmation, 0, sizeof(Confirmation))
     memset(&s.election, 0, sizeof(Election))
     memset(&s.coordinator, 0, sizeof(Coordinator))
     memset(&s.reign, 0, sizeof(Reign))
@@ -579,7 +591,7 @@ cdef void world_crash(World *w, Node *n) noexcept nogil:
     n.applied = 0
     n.lease_to_store = 0
     s.silence = n.disk_lease = <uint8_t>u64_max(s.lease_grant, n.disk_lease)
-    n.held_since = n.held_stale = n.first_number = 0
+    n.stale_round = n.first_number = 0
     m.number = n.disk_reign
     m.instance = n.disk_last
     world_step(w, n, &m, 0)
@@ -592,8 +604,31 @@ cdef void world_crash(World *w, Node *n) noexcept nogil:
     world_enable(w, n)
     if not n.incarnation:
         world_happen(w, n, M_EXCLUDED)
-    if s.acceptor.promised < n.told:
+    if s.acceptor.promised < n.told and not n.forgetful:
         fail(b"a promise was forgotten in a crash")
+
+
+cdef void world_lie(World *w, Node *n) noexcept nogil:
+    # The disk begins to ignore syncs. The second time, it loses its power, and the connections to its machine break.
+    cdef Message m = node_event(n, M_CRASHED)
+    cdef uint32_t i, kept = 0
+    cdef uint64_t known = n.disk_promised, used = n.machines.coordinator.number
+    n.lies = not n.lies
+    if n.lies:
+        return
+    for i in range(w.count):
+        if (w.set[i] >> 6 & 7) != n.machines.me:
+            w.set[kept] = w.set[i]
+            kept += 1
+    memset(&w.set[kept], 0, (w.count - kept) * sizeof(uint64_t))
+    w.count = kept
+    for i in range(1, bounds.replicas + 1):
+        known = u64_max(known, w.nodes[i].machines.acceptor.promised if i != n.machines.me else 0)
+    n.forgetful, n.renewed, n.told = True, 0, <uint8_t>u64_min(n.told, known)   # a promise to itself binds nobody else
+    world_crash(w, n)
+    n.machines.election.seen = used   # its electors would refuse the pre-vote for a number that it has used
+    m.partners, m.wait = machines_all(&n.machines) & ~(1 << n.machines.me), 200
+    world_step(w, n, &m, 0)
 
 
 cdef void world_send_token(World *w, Node *n) noexcept nogil:
@@ -622,6 +657,12 @@ cdef bint world_awaits(World *w, Machines *s, uint64_t number, uint32_t r) noexc
     return g.state == MEMBERSHIP_ENLISTING and s.reign.number == number and (g.next & ~g.enlisted) >> r & 1
 
 
+cdef inline bint confirmation_is_obsolete(Machines *master, const Message *m, uint32_t r) noexcept nogil:
+    # Whether the answer of replica r to this question can no longer count.
+    cdef uint64_t done = u64_max(master.confirmation.confirmed, master.confirmation.answered[r])
+    return m.instance <= done or not confirmation_is_own(master, m.number)
+
+
 cdef bint world_is_obsolete(World *w, uint64_t x) noexcept nogil:
     # Return whether this message can never make a difference again. Durable promises only grow, and a replica never
     # runs for election again with a number at or below its own. This holds for the protocol as it is, not for mutants.
@@ -634,6 +675,14 @@ cdef bint world_is_obsolete(World *w, uint64_t x) noexcept nogil:
         return True
     if s.me == bounds.loser and w.used.losses < bounds.losses:
         return False               # its promises may be lost
+    if s.crash.state == CRASH_CRASHED and m.type in (M_HEARTBEAT, M_HEARTBEAT_ACK):
+        return False               # it may ask for promises, hear one, or catch up
+    if m.type == M_PREVOTE or m.type == M_PREVOTE_REPLY:
+        return w.nodes[bounds.liar].machines.crash.heard >> (s.me if m.type == M_PREVOTE else m.sender) & 1
+    if m.type == M_CONFIRM:
+        return confirmation_is_obsolete(&w.nodes[m.sender].machines, &m, s.me)
+    if m.type == M_CONFIRMED:
+        return confirmation_is_obsolete(s, &m, m.sender)
     if m.type == M_RELEASE or m.type == M_GONE:
         return m.number < n.disk_promised
     if m.type == M_LEND or m.type == M_BORROW:
@@ -682,7 +731,7 @@ cdef bint world_surpassed(World *w, uint32_t index) noexcept nogil:
         if (
             i != index and other.type == m.type and (w.set[i] ^ w.set[index]) & 0xFC0 == 0
             and other.number == m.number and other.sent >= m.sent and other.commit >= m.commit
-            and other.instance >= m.instance
+            and other.instance >= m.instance and other.partners == m.partners
         ):
             return True
     return False
@@ -759,13 +808,13 @@ cdef void world_check(World *w) noexcept nogil:
                 fail(b"something is committed that was not chosen")
             elif chosen[i] != n.log[i].value:
                 fail(b"another value is committed than the chosen one")
-        if n.machines.acceptor.promised < n.told:
+        if n.machines.acceptor.promised < n.told and n.machines.crash.state == CRASH_SOUND:
             fail(b"a promise is broken: the promised number went down")
         world_check_holder(w, n)
         if n.machines.reign.state == REIGN_SERVING:
             if reign_may_read(&n.machines, n.clock) and world_stale(w, n):
                 fail(b"a stale read: another master can have chosen a value under this lease")
-            if n.held_since and n.held_stale and reign_confirmed(&n.machines, n.held_since - 1, n.clock):
+            if 0 < n.stale_round <= n.machines.confirmation.confirmed:
                 fail(b"a stale read: confirmed after another master had chosen a value")
             world_check_epoch(w, r)
     for r in range(1, bounds.replicas + 1):   # last, since a wrong commit at any replica would show here, too
@@ -774,12 +823,12 @@ cdef void world_check(World *w) noexcept nogil:
 
 
 cdef void world_check_backers(World *w, Node *n) noexcept nogil:
-    # A majority that would answer a CONFIRM of this master shows that it has all that any replica has applied.
+    # A majority that would vouch for this master shows that it has all that any replica has applied.
     cdef uint32_t r, backers = 1 << n.machines.me, applied = 0
     for r in range(1, bounds.replicas + 1):
-        backers |= (acceptor_backs(&w.nodes[r].machines, n.machines.reign.number) != 0) << r
+        backers |= (confirmation_vouches(&w.nodes[r].machines, n.machines.reign.number, 0) != 0) << r
         applied = max(applied, w.nodes[r].applied)
-    if machines_quorum(backers, n.machines.membership.members) and applied > n.applied:
+    if majority_holds(&n.machines, backers) and applied > n.applied:
         fail(b"a stale read: a majority backs a master that lacks a committed value")
 
 

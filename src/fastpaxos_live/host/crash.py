@@ -1,15 +1,17 @@
-"""Keeps in `meta.json` what an election needs after a crash of this machine (spec/crash.py).
+"""Keeps in `meta.json` what a majority needs after a crash of this machine (spec/crash.py).
 
 That is the mark of a crash, until the replica has caught up, and the peers that were absent before it: these have
 acknowledged nothing that this disk may have dropped, so nobody waits for them.
 """
 
+from collections.abc import Callable, Collection, Mapping
 from contextlib import suppress
 from math import ceil
 
 from ..spec.levels import LEVEL_CRASHES
 from ..spec.limits import REPLICAS_MAX
 from .context import Context
+from .facts import Facts
 
 WAIT_STEP_S = 10  # to which the time left is rounded up for display, so that texts seldom change
 
@@ -20,8 +22,9 @@ class CrashRecord:
     def __init__(self, context: Context) -> None:
         self._context = context
         self._partners: tuple[int, ...] = ()
-        self._until = 0.0  # when elections stop waiting for them
-        self._caught_up_at: int | None = None  # the last instance applied when the replica was seen to have caught up
+        self._until = 0.0  # when majorities stop waiting for them
+        # The last instance applied and the end of the log, when the replica was seen to have caught up.
+        self._caught_up_at: tuple[int, int] | None = None
         self._gone_since: dict[int, float] = {}  # peers without which a master has served, and since when
 
     def begin(self) -> None:
@@ -34,16 +37,16 @@ class CrashRecord:
         wait_s = context.limits.crash_wait_s
         self._until = context.now() + wait_s
         context.replica.note_crash(self._partners, round(wait_s * 1e6))
-        context.log.info("after a crash, elections wait for one more replica until this one has caught up")
+        context.log.info("after a crash, each majority with this replica needs one more until it has caught up")
 
     def wait(self) -> tuple[tuple[int, ...], int]:
-        """Return the peers that this replica's votes name, and for about how many more seconds."""
+        """Return the peers that this replica's answers name, and for about how many more seconds."""
         left_s = self._until - self._context.now()
         if left_s <= 0 or not self._context.replica.has_crashed():
             return (), 0
         return self._partners, WAIT_STEP_S * ceil(left_s / WAIT_STEP_S)
 
-    async def run(self) -> None:
+    async def run(self, peer_facts: Callable[[], Mapping[int, Facts]]) -> None:
         """Keep the record up to date until the host stops."""
         context, data_dir, limits = self._context, self._context.data_dir, self._context.limits
         is_last = False
@@ -53,7 +56,7 @@ class CrashRecord:
             is_last = await context.stopping.wait(limits.poll_s if is_urgent else limits.notes_s)
             self._report_expiry()
             meta = data_dir.meta
-            record = meta.crashed and not self._has_caught_up(), self._absent()
+            record = meta.crashed and not self._has_caught_up(), self._absent(peer_facts)
             if meta.level < LEVEL_CRASHES or record == (meta.crashed, meta.absent):
                 continue
             with suppress(OSError, RuntimeError):  # the next round tries again
@@ -64,20 +67,34 @@ class CrashRecord:
         if self._until and context.now() >= self._until:
             self._until = 0.0
             if context.replica.has_crashed() and not context.replica.is_caught_up():
-                context.log.warning("elections wait no longer for replicas that have not returned since the crash")
+                context.log.warning("majorities wait no longer for replicas that have not returned since the crash")
 
     def _has_caught_up(self) -> bool:
-        # The entries must be on disk, too, or the next process could lack both them and the mark.
+        # The entries and the promise must be on disk, too, or the next process could lack both them and the mark.
         replica = self._context.replica
         if self._caught_up_at is None and not replica.has_crashed():
-            self._caught_up_at = replica.delivered()
-        return self._caught_up_at is not None and replica.keeps(self._caught_up_at)
+            self._caught_up_at = replica.delivered(), replica.appended_position()
+        if self._caught_up_at is None:
+            return False
+        instance, position = self._caught_up_at
+        return replica.keeps(instance) and replica.durable_position() >= position
 
-    def _absent(self) -> tuple[int, ...]:
+    def _absent(self, peer_facts: Callable[[], Mapping[int, Facts]]) -> tuple[int, ...]:
         context, replica, now = self._context, self._context.replica, self._context.now()
         states = replica.peer_states()
         gone = [id for id in sorted(context.peers) if not states[id].connected]
-        is_served = replica.is_caught_up() and not replica.has_crashed()
+        # A peer that only this replica can't reach acknowledges entries along with it.
+        active = self._active(peer_facts()) if gone else None
+        gone = [id for id in gone if id not in (active or ())]
+        is_served = active is not None and replica.is_caught_up() and not replica.has_crashed()
         self._gone_since = {id: self._gone_since.get(id, now) for id in gone if is_served}
         long_gone = [id for id, since in self._gone_since.items() if now >= since + context.limits.absent_s]
         return tuple(id for id in gone if id in (*long_gone, *context.data_dir.meta.absent))
+
+    def _active(self, facts: Mapping[int, Facts]) -> Collection[int] | None:
+        # Returns the replicas that answer the master, or None if no master says so.
+        status = self._context.replica.status()
+        if status["serving"]:
+            return status["heard"]
+        master = facts.get(status["master"])
+        return master.reign.active if master and master.reign else None

@@ -108,7 +108,7 @@ class Facts(Struct, frozen=True, omit_defaults=True):
     blocked: Ids = ()  # peers that get its heartbeats, but not all else that it sends
     lost_files: Text = ""  # why files that are lost can't be made again
     is_moved: bool = False  # its data directory was renamed, or is covered by another
-    partners: Ids = ()  # its machine has crashed, and elections wait for these replicas (crash.py)
+    partners: Ids = ()  # its machine has crashed, and majorities wait for these replicas (crash.py)
     partners_s: Count = 0  # for at most this much longer
     held_rate: Count = 0  # bytes a second to each follower, if long entries often hold this master up (link_speed.py)
     faster: Ids = ()  # the peers that this follower reaches much faster than that

@@ -235,7 +235,7 @@ class Host:
         self.transfers.start()
         context.replica.start(runtime.boot_us(), runtime.wall_ms())
         self._crash.begin()
-        self._recording.append(context.spawn(self._crash.run))
+        self._recording.append(context.spawn(self._crash.run, self.health.peer_facts))
         if self.is_witness:
             context.spawn(watch_witness, context)
 

@@ -123,7 +123,7 @@ class HostLimits:
     mark_s: float = 1.0  # between two syncs of it
 
     # --- after a crash of the machine (crash.py)
-    crash_wait_s: float = 120.0  # from the start, for which elections wait for the replicas that were present
+    crash_wait_s: float = 120.0  # from the start, for which majorities wait for the replicas that were present
     absent_s: float = 10.0  # for which a master must have served without a peer, until nobody would wait for that
 
     # --- the watch over the files (healing.py)

@@ -233,7 +233,7 @@ class LogInterface(Protocol):
         """Tell a replica that has just started that its machine has crashed; see spec/crash.py."""
 
     def has_crashed(self) -> bool:
-        """Return whether it has not caught up with a master since `note_crash`."""
+        """Return whether it may still lack an entry or a promise that it had before `note_crash`."""
 
     def is_caught_up(self) -> bool:
         """Return whether it is the master, or hears one and keeps up with its commit index."""

@@ -5,7 +5,7 @@ from collections.abc import Iterator
 from dataclasses import dataclass
 
 from .ir import Machine, Row, Unit
-from .types import self_call
+from .types import meant, self_call
 
 Reads = set[tuple[str, str]]  # where (a machine's key, "m", "setting", "pure" or "constant"), and the name
 
@@ -85,10 +85,8 @@ def guard_reads(unit: Unit, machine: Machine, row: Row) -> Reads:
 
 def _read(unit: Unit, machine: Machine, part: ast.expr, self_name: str, found: Reads) -> None:
     for node in ast.walk(part):
-        called = self_call(node, self_name)
-        definition = machine.definitions.get(called) if called else None
-        if definition is not None and definition.result is not None:
-            _read(unit, machine, definition.result, definition.self_name, found)
+        if (used := meant(unit, machine, node, self_name)) and used[1].result is not None:
+            _read(unit, used[0], used[1].result, used[1].self_name, found)
         match node:
             case ast.Attribute(ast.Attribute(ast.Name("own"), key), name):
                 found.add((key, name))

@@ -5,6 +5,7 @@ from abc import ABC, abstractmethod
 from collections.abc import Iterator
 
 from .ir import Definition, Machine, Row, Type, Unit
+from .types import meant
 
 BINARY = {ast.Add: "+ ", ast.BitOr: "| ", ast.BitAnd: "& ", ast.Sub: "& ~"}  # only sets have a difference
 COMPARE = {ast.Eq: "==", ast.NotEq: "!=", ast.Lt: "<", ast.LtE: "<=", ast.Gt: ">", ast.GtE: ">="}
@@ -120,6 +121,8 @@ class Emitter(ABC):
                 return self.extreme(name, [self.expr(a) for a in args])
             case ast.Call(ast.Name("quorum"), [votes], options):
                 return f"machines_quorum({self.expr(votes)}, {self.members(options)})"
+            case ast.Call(ast.Name("kth"), [map, *own], [ast.keyword("by", rule)]):
+                return self.kth_by(self.function_of(rule), self.expr(map), [self.expr(o) for o in own])
             case ast.Call(ast.Name("kth"), [map, *own], options):
                 return self.kth(self.expr(map), self.members(options), [self.expr(o) for o in own])
             case ast.Call(ast.Name("least"), [map, value], options):
@@ -130,6 +133,8 @@ class Emitter(ABC):
                 return self.pure(name, [self.expr(a) for a in args])
             case ast.Call(ast.Attribute(ast.Name(), name), args):
                 return self.call(self.machine.definitions[name], args, False)
+            case ast.Call(ast.Attribute() as function, args):
+                return self.question(self.function_of(function), [self.expr(a) for a in args])
         raise AssertionError(ast.unparse(node))
 
     state_owner: Machine
@@ -148,6 +153,29 @@ class Emitter(ABC):
 
     def kth(self, map: str, members: str, own: list[str]) -> str:
         return f"machines_kth(s, {', '.join([map, members, *own])})"
+
+    def kth_by(self, rule: str, map: str, own: list[str]) -> str:
+        return f"{rule}_kth(s, {', '.join([map, *own])})"
+
+    def function_of(self, node: ast.expr) -> str:
+        """Return the name in generated code of the definition that `a.name` or `own.machine.name` stands for."""
+        used = meant(self.unit, self.machine, node, self.self_name)
+        assert used is not None
+        return f"{used[0].key}_{used[1].name}"
+
+    def question(self, function: str, args: list[str]) -> str:
+        return f"{function}({', '.join(['s', *args])})"
+
+    def rules(self) -> list[str]:
+        """Return the functions that any `kth(..., by=...)` names. Each gets a `kth` of its own, which can inline it."""
+        found = set()
+        for machine in self.unit.machines.values():
+            for part, self_name in machine.parts():
+                for node in ast.walk(part):
+                    match node:
+                        case ast.keyword("by", rule) if used := meant(self.unit, machine, rule, self_name):
+                            found.add(f"{used[0].key}_{used[1].name}")
+        return sorted(found)
 
     def call(self, definition: Definition, args: list[ast.expr], effects: bool) -> str:
         written = [self.expr(a) for a in args if not (isinstance(a, ast.Name) and a.id == "m")]

@@ -49,11 +49,9 @@ cdef inline uint32_t machines_all(const Machines *s) noexcept nogil:
 
 
 cdef inline uint32_t replicas_count(uint32_t set) noexcept nogil:
-    cdef uint32_t count = 0
-    while set:
-        set &= set - 1
-        count += 1
-    return count
+    # One product puts each of up to 14 bits into a nibble of its own, and the other adds the nibbles up.
+    cdef uint64_t nibbles = <uint64_t>0x111111111111111
+    return (set * <uint64_t>0x200040008001 & nibbles) * nibbles >> 56 & 15
 
 
 cdef inline bint machines_quorum(uint32_t votes, uint32_t members) noexcept nogil:
@@ -118,6 +116,23 @@ cdef inline Message *out_add(
 cdef inline void out_echo(Machines *s, Out *out, const Message *m) noexcept nogil:
     out_add(s, out, PERSIST, s.me, False, m.type, m.now)
     out.actions[out.count - 1].message = m[0]
+"""
+
+KTH_BY = """
+
+cdef inline uint64_t {rule}_kth(Machines *s, const uint64_t *values, bint with_own, uint64_t own) noexcept nogil:
+    # The largest value that a set of replicas has reached for which the rule holds; `own` replaces the own one.
+    cdef uint64_t largest, value
+    cdef uint32_t i, reached, some = 0
+    while True:
+        largest, reached = 0, 0
+        for i in range(1, s.replicas + 1):
+            value = own if with_own and i == s.me else values[i]
+            if value >= largest and not some >> i & 1:
+                largest, reached = value, (reached if value == largest else 0) | 1 << i
+        some |= reached
+        if not largest or {rule}(s, some):
+            return largest
 """
 
 RENAMING = """
@@ -201,6 +216,9 @@ class CythonEmitter(Emitter):
     def kth(self, map: str, members: str, own: list[str]) -> str:
         return f"machines_kth(s, {map}, {members}, {bool(own)}, {own[0] if own else 0})"
 
+    def kth_by(self, rule: str, map: str, own: list[str]) -> str:
+        return f"{rule}_kth(s, {map}, {bool(own)}, {own[0] if own else 0})"
+
     def pure(self, name: str, args: list[str]) -> str:
         return f"host_{name}({', '.join(['s', *args])})"
 
@@ -232,6 +250,8 @@ class CythonEmitter(Emitter):
             self.enum("", [state_id(machine, name) for name in machine.states], 0)
         self.structs()
         self.lines += HELPERS.splitlines()
+        for rule in self.rules():
+            self.lines += KTH_BY.format(rule=rule).splitlines()
         for self.machine in unit.machines.values():
             for definition in self.machine.definitions.values():
                 self.definition(definition)

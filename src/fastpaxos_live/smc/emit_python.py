@@ -49,6 +49,21 @@ def machines_exceeding(s: "Machines", values: list[int], bound: int) -> int:
 '''
 
 
+KTH_BY = '''
+
+def {rule}_kth(s: "Machines", values: list[int], own: int | None = None) -> int:
+    """The largest value that a set of replicas has reached for which the rule holds; `own` replaces the own one."""
+    if own is not None:
+        values = [*values[: s.me], own, *values[s.me + 1 :]]
+    some = 0
+    for i in sorted(range(1, len(values)), key=values.__getitem__, reverse=True):
+        some |= 1 << i
+        if not values[i] or {rule}(s, some):
+            return values[i]
+    return 0
+'''
+
+
 class PythonEmitter(Emitter):
     """Writer of one module."""
 
@@ -94,6 +109,8 @@ class PythonEmitter(Emitter):
             for row in self.machine.rows:
                 self.row(row)
             self.step()
+        for rule in self.rules():
+            self.lines += KTH_BY.format(rule=rule).splitlines()
         self.line()
         self.line()
         self.line("STEPS = (" + ", ".join(f"{key}_step" for key in unit.machines) + ",)")

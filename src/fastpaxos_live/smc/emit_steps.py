@@ -50,6 +50,9 @@ class StepsEmitter(Emitter):
     def call(self, definition: Definition, args: list[ast.expr], effects: bool) -> str:
         return f"{self.machine.key}_{definition.name}(c)"
 
+    def question(self, function: str, args: list[str]) -> str:
+        return f"{function}(c)"
+
     def action(self, kind: str, to: str, after: bool, message: str, fields: list[tuple[str, str]]) -> list[str]:
         if kind != "EFFECT" or fields:
             self.refuse()

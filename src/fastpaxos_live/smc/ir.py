@@ -101,6 +101,16 @@ class Machine:
         """Return the events that the machine takes, in the order of first mention."""
         return list(dict.fromkeys(event for row in self.rows for event in row.events))
 
+    def parts(self) -> list[tuple[ast.AST, str]]:
+        """Return all its expressions and statements, each with the name that the machine has in it."""
+        parts: list[tuple[ast.AST, str]] = []
+        for definition in self.definitions.values():
+            body: list[ast.AST] = [definition.result] if definition.result else list(definition.body)
+            parts += [(part, definition.self_name) for part in body]
+        for row in self.rows:
+            parts += [(part, row.self_name) for part in [*row.guard, *row.body]]
+        return parts
+
 
 @dataclass(slots=True)
 class Unit:

@@ -76,7 +76,7 @@ class _Lint:
             for name, line in [(r.name, r.line) for r in machine.rows] + [
                 (d.name, d.line) for d in machine.definitions.values()
             ]:
-                if name in HOST_NAMES or name.endswith("_when"):
+                if name in HOST_NAMES or name.endswith(("_when", "_kth")):
                     self.broken = True
                     self.add(machine.file, line, f"generated code has a function {name} itself: choose another name")
 
@@ -153,7 +153,7 @@ class _Lint:
         unit = self.unit
         names: set[str] = set()
         for machine in unit.machines.values():
-            for part, self_name in _parts(machine):
+            for part, self_name in machine.parts():
                 names |= {node.id for node in ast.walk(part) if isinstance(node, ast.Name) and node.id != self_name}
         taken = {event for machine in unit.machines.values() for event in machine.events()}
         for message in unit.messages.values():
@@ -171,7 +171,7 @@ class _Lint:
             self.unused_variables(machine)
 
     def unused_definitions(self, machine: Machine) -> None:
-        called = {self_call(node, name) for part, name in _parts(machine) for node in ast.walk(part)}
+        called = {self_call(node, name) for part, name in machine.parts() for node in ast.walk(part)}
         for definition in machine.definitions.values():
             # The host may ask for a definition that has a value and does not take `m`.
             hosts = definition.result is not None and not definition.takes_message
@@ -182,14 +182,14 @@ class _Lint:
         read: set[str] = set()
         written: set[str] = set()
         for other in self.unit.machines.values():
-            for part, self_name in _parts(other):
+            for part, self_name in other.parts():
                 for node in ast.walk(part):
                     match node:
                         case ast.Attribute(ast.Attribute(ast.Name("own"), key), name) if key == machine.key:
                             read.add(name)
                         case ast.Attribute(ast.Name(own), name, ast.Load()) if own == self_name and other is machine:
                             read.add(name)
-        for part, self_name in _parts(machine):
+        for part, self_name in machine.parts():
             for node in ast.walk(part):
                 match node:
                     case ast.Attribute(ast.Name(own), name, ast.Store()) if own == self_name:
@@ -250,14 +250,3 @@ def _names(machine: Machine) -> list[tuple[str, str, tuple[Path, int]]]:
     for definition in machine.definitions.values():
         names.append((f"{key}_{definition.name}", f"definition {definition.name}", (machine.file, definition.line)))
     return names
-
-
-def _parts(machine: Machine) -> list[tuple[ast.AST, str]]:
-    """Return all expressions and statements of a machine, each with the name that the machine has in it."""
-    parts: list[tuple[ast.AST, str]] = []
-    for definition in machine.definitions.values():
-        body: list[ast.AST] = [definition.result] if definition.result else list(definition.body)
-        parts += [(part, definition.self_name) for part in body]
-    for row in machine.rows:
-        parts += [(part, row.self_name) for part in [*row.guard, *row.body]]
-    return parts

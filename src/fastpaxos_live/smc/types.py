@@ -23,6 +23,18 @@ def self_call(node: ast.AST, self_name: str) -> str | None:
     return None
 
 
+def meant(unit: Unit, machine: Machine, node: ast.AST, self_name: str) -> tuple[Machine, Definition] | None:
+    """Return the definition that `a.name` or `own.machine.name` stands for, with its machine, or None."""
+    match node:
+        case ast.Attribute(ast.Name(name), called) if name == self_name:
+            pass
+        case ast.Attribute(ast.Attribute(ast.Name("own"), key), called) if key in unit.machines:
+            machine = unit.machines[key]
+        case _:
+            return None
+    return (machine, machine.definitions[called]) if called in machine.definitions else None
+
+
 class Scope:
     """The meaning of names inside one row or definition.
 
@@ -54,11 +66,13 @@ class Typer:
     def check(self) -> None:
         """Raise SpecError at the first error."""
         for machine in self.unit.machines.values():
+            for definition in machine.definitions.values():
+                self.no_recursion(machine, definition, [])
+        for machine in self.unit.machines.values():
             self.machine = machine
             for definition in self.machine.definitions.values():
                 events = list(self.unit.messages.values()) if definition.takes_message else None
                 scope = Scope(self.machine, definition.self_name, events, definition.parameters, True)
-                self.no_recursion(definition, [])
                 if definition.result is not None:
                     self.same(definition.result, [definition.result], scope)
                 self.statements(definition.body, scope)
@@ -69,16 +83,16 @@ class Typer:
                     self.want(conjunct, BOOL, scope)
                 self.statements(row.body, scope)
 
-    def no_recursion(self, definition: Definition, path: list[str]) -> None:
-        if definition.name in path:
+    def no_recursion(self, machine: Machine, definition: Definition, path: list[Definition]) -> None:
+        if any(definition is other for other in path):
+            self.machine = machine
             self.fail(definition.body[0] if definition.body else definition.result or ast.Pass(),
                       f"definition {definition.name} uses itself")
         parts: list[ast.AST] = [definition.result] if definition.result else list(definition.body)
         for part in parts:
             for node in ast.walk(part):
-                called = self_call(node, definition.self_name)
-                if called in self.machine.definitions:
-                    self.no_recursion(self.machine.definitions[called], [*path, definition.name])
+                if used := meant(self.unit, machine, node, definition.self_name):
+                    self.no_recursion(*used, [*path, definition])
 
     # --- statements
     def statements(self, body: list[ast.stmt], scope: Scope) -> None:
@@ -129,7 +143,7 @@ class Typer:
 
     def not_read(self, node: ast.AST, parts: list[ast.expr], assigned: set[str], scope: Scope) -> None:
         """Check that the result of assignments in one line does not depend on their order."""
-        read = set().union(*(self.variables_in(part, scope.self_name) for part in parts)) & assigned
+        read = set().union(*(self.variables_in(self.machine, part, scope.self_name) for part in parts)) & assigned
         if read:
             self.fail(node, f"{', '.join(sorted(read))} is assigned and read in one line: use two")
 
@@ -140,17 +154,16 @@ class Typer:
                 if isinstance(getattr(one, "ctx", None), ast.Store)]
         return {one.attr for one in bare if isinstance(one, ast.Attribute)}
 
-    def variables_in(self, part: ast.expr, self_name: str) -> set[str]:
-        """Return the machine's variables that an expression reads, including those in definitions."""
+    def variables_in(self, machine: Machine, part: ast.expr, self_name: str) -> set[str]:
+        """Return the present machine's variables that an expression of `machine` reads, also through definitions."""
         found = set()
         for node in ast.walk(part):
-            definition = self.machine.definitions.get(self_call(node, self_name) or "")
-            if definition is not None and definition.result is not None:
-                found |= self.variables_in(definition.result, definition.self_name)
+            if (used := meant(self.unit, machine, node, self_name)) and used[1].result is not None:
+                found |= self.variables_in(used[0], used[1].result, used[1].self_name)
             match node:
                 case ast.Attribute(ast.Attribute(ast.Name("own"), key), name) if key == self.machine.key:
                     found.add(name)
-                case ast.Attribute(ast.Name(name), variable) if name == self_name:
+                case ast.Attribute(ast.Name(name), variable) if name == self_name and machine is self.machine:
                     found.add(variable)
         return found
 
@@ -373,7 +386,22 @@ class Typer:
         self.same(node, [left, right], scope, numeric=order)
         return BOOL
 
+    def question(self, node: ast.expr, scope: Scope) -> tuple[Definition, Type]:
+        """Return the definition that a name stands for, and its type. It must have a value, and not take `m`."""
+        used = meant(self.unit, scope.machine, node, scope.self_name)
+        if used is None or used[1].result is None or used[1].takes_message:
+            self.fail(node, f"{ast.unparse(node)} is no definition with a value and without m")
+        caller, self.machine = self.machine, used[0]
+        type = self.of(used[1].result, Scope(used[0], used[1].self_name, None, used[1].parameters))
+        self.machine = caller
+        return used[1], type
+
     def value_call(self, node: ast.Call, scope: Scope) -> Type:
+        match node.func:
+            case ast.Attribute(ast.Attribute(ast.Name("own"))):
+                asked, type = self.question(node.func, scope)
+                self.call(node, asked, scope)
+                return type
         called = self_call(node, scope.self_name)
         if called is not None:
             definition = scope.machine.definitions.get(called)
@@ -382,10 +410,15 @@ class Typer:
             self.call(node, definition, scope)
             inner = Scope(scope.machine, definition.self_name, scope.events, definition.parameters, scope.any_event)
             return self.of(definition.result, inner)
-        for option in node.keywords:
-            if option.arg != "of" or not isinstance(node.func, ast.Name) or node.func.id not in OVER_SETS:
+        match node.func, node.keywords:
+            case ast.Name("kth"), [ast.keyword("by", rule)]:
+                asked, type = self.question(rule, scope)
+                if ([*asked.parameters.values()], type) != ([REPLICAS], BOOL):
+                    self.fail(node, "by= takes a definition that says yes or no to a set of replicas")
+            case ast.Name(name), [ast.keyword("of", members)] if name in OVER_SETS:
+                self.want(members, REPLICAS, scope)
+            case _, [_, *_]:
                 self.fail(node, f"{ast.unparse(node.func)} has no option")
-            self.want(option.value, REPLICAS, scope)
         match node.func, node.args:
             case ast.Name("max" | "min"), [_, _, *_]:
                 return self.same(node, node.args, scope, numeric=True)

@@ -4,7 +4,8 @@ from pathlib import Path
 
 # In the order in which the machines take an event.
 MACHINES = (
-    "acceptor", "crash", "election", "coordinator", "boost", "membership", "reign", "handover", "lessor", "holder",
+    "acceptor", "crash", "majority", "election", "coordinator", "boost", "membership", "reign", "confirmation",
+    "handover", "lessor", "holder",
 )
 TABLES = [
     Path(__file__).parent / f"{name}.py"

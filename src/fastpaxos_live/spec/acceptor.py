@@ -33,7 +33,7 @@ class Acceptor:
     def kept(a, n: Number): return a.reign == n and a.master == owner(n)
     # The acceptor votes, and has accepted nothing at a number above `n`.
     def backs(a, n: Number): return a.state != "nonvoting" and (a.promised <= n or a.kept(n))
-    def partners(a, m): return own.crash.partners if m.now < own.crash.until else NOBODY
+    def partners(a, m): return own.crash.named(m.now)
 
     def note_commit(a, m):
         a.chosen = max(a.chosen, min(m.commit, a.last) if m.number == a.reign else 0)
@@ -70,16 +70,16 @@ class Acceptor:
         when(m.number >= a.promised, m.instance == a.next(m.number))
         a.promised, a.reign, a.last = m.number, m.number, m.instance
         a.follow(m)
-        reply(Ack(m.number, m.instance, a.granted(m)), after=persist(m))
+        reply(Ack(m.number, m.instance, a.granted(m), a.partners(m)), after=persist(m))
 
     def repeat(a: "silent | voting", m: Accept):
         when(m.number >= a.promised, m.number == a.reign, m.instance < a.next(m.number))
         a.follow(m)
-        reply(Ack(m.number, a.last, a.granted(m)), after=persist())
+        reply(Ack(m.number, a.last, a.granted(m), a.partners(m)), after=persist())
 
     def receive(a: "silent | voting", m: Arriving):  # a long frame is under way; this ACK is only a sign of life
         when(m.number >= a.promised)
-        send(owner(m.number), Ack(m.number, 0, 0))
+        send(owner(m.number), Ack(m.number, 0, 0, a.partners(m)))
 
     def enter(a, m: Heartbeat):  # this replica missed the election, so it promises now
         when(a.yields(m))
@@ -90,9 +90,9 @@ class Acceptor:
         when(m.number == a.promised)
         a.follow(m)
         if a.grants(m):
-            reply(HeartbeatAck(m.number, m.sent))
+            reply(HeartbeatAck(m.number, m.sent, a.partners(m)))
         if m.number == a.reign and a.last > m.commit:
-            reply(Ack(m.number, a.last, a.granted(m)), after=persist())
+            reply(Ack(m.number, a.last, a.granted(m), a.partners(m)), after=persist())
         if m.instance >= a.next(m.number):
             reply(Nack(m.number, a.next(m.number)))
 

@@ -13,6 +13,7 @@ class Boost:
     def higher(b, m): return m.number == own.reign.number and m.promised > m.number
     def against(b, m): return quorum(b.refusers | {m.sender}, of=own.membership.members)
     def asked(b, m): return own.coordinator.state != "idle" and own.coordinator.number == m.number
+    def promised(b): return own.majority.suffice(own.coordinator.votes, own.coordinator.partners)
     def foreign_entry(b, m): return m.commit > own.acceptor.chosen or b.newest > own.reign.number  # of another master
 
     def begin(b: "idle", m: Elected):
@@ -61,7 +62,7 @@ class Boost:
         send(me, Lost())
 
     def boosted(b: "proposing", m: Promise):
-        when(b.asked(m), quorum(own.coordinator.votes, of=own.membership.members), not b.foreign_entry(m))
+        when(b.asked(m), b.promised(), not b.foreign_entry(m))
         b.at, b.refusers = m.now + BOOST_PERIOD, NOBODY
         become("idle")
         send(me, Boosted(m.number))

@@ -24,11 +24,7 @@ class Coordinator:
     def entries_held(c, peer: Replica, base: Instance): return max(c.got[peer] if c.after[peer] == base else 0, base)
     def known_to(c, m): return max(c.entries_held(m.sender, m.commit), own.acceptor.chosen)
     def entries_complete(c, m): return m.number == c.number and c.known_to(m) >= m.high
-    def unheard(c, m): return ((c.partners | m.partners) & own.membership.members) - (c.votes | {m.sender})
-    # The unheard may have chosen an entry along with just one replica that has promised, whose disk has lost it.
-    def may_hide(c, m): return quorum(c.unheard(m) | {me}, of=own.membership.members)
-    def waits(c, m): return c.may_hide(m) and c.unheard(m) - voteless() != NOBODY
-    def elects(c, m): return quorum(c.votes | {m.sender}, of=own.membership.members) and not c.waits(m)
+    def elects(c, m): return own.majority.suffice(c.votes | {m.sender}, c.partners | m.partners)
     def has(c, peer: Replica): return c.votes | {peer} == c.votes
 
     def prolong(c, m, peer: Replica):  # only an entry that is new here extends the deadline

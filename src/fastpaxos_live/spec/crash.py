@@ -1,23 +1,54 @@
-"""After a crash of its machine, a disk may lack writes that it reported as synced. So an election hears one more."""
+"""After a crash of its machine, a disk may lack entries and promises that it reported as synced.
+
+So the replica's answers name its partners, and count for less (majority.py), until it has both again.
+"""
 
 from .words import *
 
 
-@machine("sound", "crashed")  # crashed: until it has all that it may have acknowledged before
+@machine("sound", "crashed")  # crashed: until it has all that it may have acknowledged or promised before
 class Crash:
-    partners: Replicas  # they may have acknowledged entries along with it; its votes name them
-    until: Time  # from then on its votes name nobody: the partners may be gone for good
+    partners: Replicas  # they may have its promise, or have acknowledged entries along with it
+    until: Time  # from then on its answers name nobody: the partners may be gone for good
+    heard: Replicas  # have said since the crash what they have promised
+    floor: Number  # the highest of these promises. A candidate promises itself first, so none above it was lost
     goal: Instance  # a master had proposed nothing above this after the crash; 0: none was heard
+
+    def named(c, now: Time):
+        return c.partners if now < c.until else NOBODY
+
+    def unheard(c, m):  # all must answer: any one may be a candidate that still counts on the lost promise
+        return (c.named(m.now) & own.membership.members) - c.heard - voteless()
+
+    def is_current(c, m):
+        return m.number >= max(own.acceptor.promised, c.floor if m.now < c.until else 0)
+
+    def note(c, m, promised: Number):
+        c.heard, c.floor, c.goal = c.heard | {m.sender}, max(c.floor, promised), 0
 
     def begin(c: "sound", m: Crashed):
         c.partners, c.until = m.partners, m.now + m.wait
         become("crashed")
 
+    def ask(c: "crashed", m: Heartbeat):  # a pre-vote changes nothing, and its answer has the promise
+        when(c.unheard(m) != NOBODY, m.sender != me)
+        send(OTHERS, Prevote(above(0)))
+
+    def hear(c: "crashed", m: PrevoteReply):
+        when(c.heard & {m.sender} == NOBODY)
+        c.note(m, m.promised)
+
+    def hear_follower(c: "crashed", m: HeartbeatAck):  # a master asks for no votes, or it would seem to resign
+        when(c.heard & {m.sender} == NOBODY, m.number == own.reign.number)
+        c.note(m, m.number)
+
     def catch_up(c: "crashed", m: Heartbeat):  # a master has all that was chosen, and knows what it has counted
-        when(m.number >= own.acceptor.promised, m.instance > 0)
+        when(c.unheard(m) == NOBODY, c.is_current(m), m.instance > 0)
         c.goal = min(c.goal, m.instance) if c.goal > 0 else m.instance
         if own.acceptor.chosen >= c.goal:
             c.partners = NOBODY
             become("sound")
+            if own.acceptor.promised < m.number:
+                send(me, Enlist(m.number))
 
-    ignore(Crashed, Heartbeat)
+    ignore(Crashed, Heartbeat, PrevoteReply, HeartbeatAck)

@@ -32,10 +32,7 @@ class Election:
     def unsuspected(e, m): return e.suspected != own.acceptor.until or m.now < e.excused()
     def stopped(e): return e.receiving() + PATIENCE + stagger(owner(e.carrier)) if e.receiving() > 0 else 0
     def due(e): return max(e.pause, e.grace_until, own.acceptor.silent_until, e.silent() + e.patience(), e.stopped())
-    def unheard(e, m): return ((e.partners | m.partners) & own.membership.members) - (e.votes | {m.sender})
-    def may_hide(e, m): return quorum(e.unheard(m) | {me}, of=own.membership.members)  # as in coordinator.py
-    def waits(e, m): return e.may_hide(m) and e.unheard(m) - voteless() != NOBODY
-    def enough(e, m): return quorum(e.votes | {m.sender}, of=own.membership.members) and not e.waits(m)
+    def enough(e, m): return own.majority.suffice(e.votes | {m.sender}, e.partners | m.partners)
     def best(e, m): return max(e.target, m.commit)
     def later(e, m): return m.now + min(m.wait, LEASE_GRANT)
     def lag(e): return 0 if low_on_space() else SLOTS_FOR_EPOCH  # a full log has no space for more

@@ -20,13 +20,14 @@ ACCEPT = 1
 payload = value. Also a log record"""
 ACK = 2
 """number, instance (cumulative), sent (echo; 0: no lease was granted), extra = bytes by which the sender's log may
-still grow, 0: no limit. With instance 0 and sent 0: a long ACCEPT is arriving"""
+still grow, 0: no limit. With instance 0 and sent 0: a long ACCEPT is arriving. After a crash, payload = the u16 of a
+PROMISE"""
 HEARTBEAT = 3
 """number, instance = last proposed, commit, sent, extra = as in ACCEPT, flags = how many instances up to that one are
 not on the sender's disk yet, 255: as many or more; payload = a HashRecord"""
 HEARTBEAT_ACK = 4
 """number, sent (echo), extra = as in ACK, instance = all up to it is chosen and on the sender's disk, 0: unknown,
-commit = `sent` of the last HEARTBEAT with this number if it had the state of the sender, else 0"""
+commit = `sent` of the last HEARTBEAT with this number if it had the state of the sender, else 0; payload as in ACK"""
 NACK = 5
 """number, instance = next one wanted, extra = as in ACK"""
 PREVOTE = 6
@@ -41,7 +42,7 @@ ENTRY = 9
 PROMISE = 10
 """number, commit, instance = highest accepted, extra = wall clock ms, sent = as extra in ACK. Entries
 commit+1..instance go before it. From level 8 on, after a crash of the sender's machine, payload = a u16 with a bit for
-each id that may have entries which it has lost. If the sender has had a PUBLISHED with a PublishedRecord since its start,
+each id that may know what it has forgotten. If the sender has had a PUBLISHED with a PublishedRecord since its start,
 payload = that u16, perhaps 0, and a SerialRecord"""
 REJECT = 11
 """number (refused), extra = promised"""
@@ -101,7 +102,7 @@ commit = its last instance applied, flags 1 = the next frame may go on with the 
 the payload"""
 RECEIPT = 48
 """from level 8 on: number and instance = the epoch and `awaited` of a PUBLISHED, sent = the number that the sender has
-durably promised, 0: none"""
+durably promised, 0: none; after a crash, extra = the u16 of a PROMISE"""
 AUDIENCE = 41
 """instance = names a report of the sender's subscriptions, extra = the number of this part of it, sent
 = 0 a part, 1 it was taken, 2 begin again; payload = counts by channel or pattern, as a MessagePack array"""
@@ -119,7 +120,7 @@ on; in the answer 2 = no request is under way, 3 = and the sender can be master"
 CONFIRM = 50
 """from level 8 on: number of a master, instance = its round"""
 CONFIRMED = 51
-"""number and instance of a CONFIRM: the sender has accepted nothing at a higher number"""
+"""number and instance of a CONFIRM: the sender has accepted nothing at a higher number; payload as in ACK"""
 SNAPSHOT_FETCH = 23
 """instance = the snapshot wanted, 0: the newest, extra = bytes of it that are here"""
 SNAPSHOT_PART = 24
@@ -163,16 +164,16 @@ CHANNELS = {
     "disk": {PROMISED},
 }
 
-OF_MACHINES = {*CHANNELS["0"], LEARN}
+OF_MACHINES = {*CHANNELS["0"], LEARN, CONFIRM, CONFIRMED}
 """Types that are messages of the specification, with the same name."""
 OF_DRIVER = {SNAPSHOT_FETCH, SNAPSHOT_PART, SNAPSHOT_TURN, AUDIENCE, FACTS, CLIENT_CONTROL}
 """Types that the log passes on to its driver, which has the files of snapshots and the subscriptions, and judges the
 cell's health."""
 
 # --- rules for a frame that a replica of the cell has sent
-OF_SENDER = {PREVOTE, PROPOSE, ACCEPT, HEARTBEAT, ENLIST, LEND, BUSY}
+OF_SENDER = {PREVOTE, PROPOSE, ACCEPT, HEARTBEAT, ENLIST, LEND, BUSY, CONFIRM}
 """Types whose number belongs to the sender."""
-OF_RECEIVER = {PREVOTE_REPLY, PROMISE, ENTRY, REJECT, ACK, HEARTBEAT_ACK, NACK, REJOIN, ENLISTED, BORROW}
+OF_RECEIVER = {PREVOTE_REPLY, PROMISE, ENTRY, REJECT, ACK, HEARTBEAT_ACK, NACK, REJOIN, ENLISTED, BORROW, CONFIRMED}
 """Types whose number belongs to the replica that the frame answers."""
 OF_VOTERS = OF_RECEIVER - {REJOIN, ENLISTED}
 """Types that count only if the sender is a voter, with that incarnation."""
@@ -180,7 +181,7 @@ WITH_VALUE = {ACCEPT, LEARN, ENTRY}
 """Types whose payload is a value for an instance."""
 WITH_NUMBER = {PREVOTE_REPLY, REJECT, ENTRY}
 """Types with a second number, in `extra`."""
-WITH_PARTNERS = {PREVOTE_REPLY, PROMISE}
+WITH_PARTNERS = {PREVOTE_REPLY, PROMISE, ACK, HEARTBEAT_ACK, CONFIRMED}
 """Types whose payload, if they have one, begins with a set of replicas."""
 WITH_LEASE = {ACCEPT, HEARTBEAT, LEND, GONE}
 """Types with a lease, in `extra`."""

@@ -11,7 +11,7 @@ class Lessor:
 
     def stays(k): return own.membership.state == "stable" and own.handover.state != "leaving"
     def may(k): return own.reign.state == "serving" and k.stays()
-    def base(k, m): return kth(own.reign.heard, m.now, of=own.membership.members)
+    def base(k, m): return own.reign.base(m.now)
     def safe_until(k, m): return min(k.base(m) + LEASE_MASTER, own.acceptor.until)  # no other is elected before
     def covered(k, m): return m.now + SUB_LEASE_WAIT <= k.safe_until(m)
     def prompt(k, m): return k.base(m) <= own.reign.heard[m.sender] + HEARTBEAT_PERIOD  # hardly slower than a majority

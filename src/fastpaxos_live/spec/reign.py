@@ -16,11 +16,10 @@ class Reign:
     beat: Time                             # time of the next heartbeat
 
     def commit(r): return own.acceptor.chosen
-    def base(r, now: Time): return kth(r.heard, now, of=own.membership.members)  # a majority answered since then
-    def durable(r): return kth(r.acked, of=own.membership.members)
+    def base(r, now: Time): return kth(r.heard, now, by=own.majority.holds)  # a majority answered since then
+    def durable(r): return kth(r.acked, by=own.majority.holds)
     def ready(r): return least(own.lessor.seen, r.durable(), of=own.lessor.holders)  # no read can miss it
     def may_read(r, now: Time): return r.state == "serving" and now < r.base(now) + LEASE_MASTER
-    def confirmed(r, since: Time, now: Time): return since <= r.base(now)  # no other replica was master at that time
     def waits(r): return r.proposed > r.commit() and is_members_entry(r.proposed)  # later ones need the new members
     def contested(r): return r.state == "opening" and own.boost.refusers != NOBODY
     def excused(r): return max(own.election.announced, own.coordinator.resend)  # a boost has no heartbeats, either
@@ -33,15 +32,17 @@ class Reign:
 
     def hear(r, m):
         r.heard[m.sender] = max(r.heard[m.sender], m.sent)
+        if own.confirmation.is_open():
+            send(me, Unblocked())
 
     def taken(r, m):  # heartbeats queue behind a long Accept. While a majority takes it, it waits, but has no lease
         r.takers = r.takers | {m.sender}
-        if quorum(r.takers | exceeding(r.heard, r.since) | {me}, of=own.membership.members):
+        if own.majority.holds(r.takers | exceeding(r.heard, r.since) | {me}):
             r.since, r.takers = m.now, NOBODY
 
-    def commit_ready(r, m):
-        if r.ready() > r.commit():
-            send(me, Commit(r.ready()))
+    def commit_up_to(r, m, instance: Instance):
+        if instance > r.commit():
+            send(me, Commit(instance))
 
     def propose_at_next(r, m, value: Span):
         r.proposed = r.proposed + 1
@@ -93,10 +94,11 @@ class Reign:
         if m.instance == 0:
             r.queued = m.now
             r.taken(m)
-        r.commit_ready(m)
+        if m.instance > r.commit():
+            r.commit_up_to(m, r.ready())
 
     def unblocked(r: "opening | serving", m: Unblocked):
-        r.commit_ready(m)
+        r.commit_up_to(m, r.ready())
 
     def advanced(r: "opening", m: Commit):
         r.since = m.now
@@ -145,6 +147,7 @@ class Reign:
     ignore(Admitted, Reconfigured, Unblocked, Announce)
 
 # Only here, since machines take an event in the order in which they are read.
+from .confirmation import Confirmation  # noqa: F401
 from .handover import Handover  # noqa: F401
 from .lessor import Lessor  # noqa: F401
 from .holder import Holder  # noqa: F401

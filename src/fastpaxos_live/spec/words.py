@@ -7,9 +7,9 @@ machines, or from another machine of the same replica. docs/internals/specificat
 from ..smc.language import *
 
 # Between replicas. commit: the sender's commit index; lease: its LEASE_GRANT.
+# partners: after a crash of the sender's machine, the replicas that may know what it has forgotten (crash.py).
 Prevote = message(number=Number)  # would you promise this number?
 # wait: after a no, how long this replica will not promise such a number; 0: unknown.
-# partners: after a crash of the sender's machine, the replicas that may have entries which it has lost (crash.py).
 PrevoteReply = message(number=Number, yes=Bool, partners=Replicas, commit=Instance, promised=Number, wait=Time)
 Propose = message(number=Number)
 # A promise is one Entry for each instance above the replica's commit index, then a Promise with the highest instance.
@@ -17,9 +17,12 @@ Entry = message(number=Number, commit=Instance, instance=Instance, accepted=Numb
 Promise = message(number=Number, commit=Instance, high=Instance, partners=Replicas)
 Reject = message(number=Number, promised=Number)
 Accept = message(number=Number, instance=Instance, commit=Instance, sent=Time, value=Span, lease=Time)
-Ack = message(number=Number, instance=Instance, sent=Time)  # everything up to the instance; 0: an Accept is arriving
+# The sender has everything up to the instance; 0: an Accept is arriving.
+Ack = message(number=Number, instance=Instance, sent=Time, partners=Replicas)
 Heartbeat = message(number=Number, instance=Instance, commit=Instance, sent=Time, lease=Time)
-HeartbeatAck = message(number=Number, sent=Time)
+HeartbeatAck = message(number=Number, sent=Time, partners=Replicas)
+Confirm = message(number=Number, instance=Instance)  # have you accepted nothing at a higher number? instance: a round
+Confirmed = message(number=Number, instance=Instance, partners=Replicas)
 Nack = message(number=Number, instance=Instance)  # the next instance that the sender can accept
 Learn = message(number=Number, instance=Instance, value=Span)  # a chosen entry from a peer's log
 # The reign of this number is over, so nobody relies on the grants for it. to: the replica that is to succeed.
@@ -41,7 +44,7 @@ Rejoin = message(number=Number, commit=Instance, instance=Instance)
 # Within a replica.
 Record = record(number=Number, instance=Instance, commit=Instance)  # found in the log at a start
 Start = event()  # the log has been replayed
-Crashed = event(partners=Replicas, wait=Time)  # the machine has crashed: votes name these replicas for that long
+Crashed = event(partners=Replicas, wait=Time)  # the machine has crashed: answers name these replicas for that long
 Tick = event(nudge=Bool)  # repeated until no machine takes it; nudge: send a heartbeat now
 Logged = event(number=Number, to=Replica)  # the promise of this number is durable
 Commit = event(commit=Instance)  # everything up to here is chosen
@@ -72,7 +75,10 @@ Included = event()  # that entry includes this replica with its current disk
 Excluded = event()  # that entry does not: it names another disk, or this one before it lost data
 Enable = event()  # the setting allows sub-leases, and the cell has a level that serves
 Retire = event()  # this process stops serving clients
-Unblocked = event()  # the holders of sub-leases, or what they have seen, may have changed
+Unblocked = event()  # what a commit or a round waits for may have changed: answers, sub-leases, or who has crashed
+Ask = event()  # a read waits: begin the next round of confirmation
+Overdue = event()  # the answers for the last round are late
+Receipt = event(source=Replica, partners=Replicas)  # that replica has crashed, and answers this master's messages
 Quiet = event()  # nothing more is proposed in this turn
 
 # Effects: what the host does.
@@ -80,6 +86,7 @@ fetch = effect(source=Replica)  # catch up from this replica
 keep = effect(instance=Instance)  # keep the value of the current Entry as the offer for its instance
 want = effect()  # propose something soon, if only a value without operations
 store_lease = effect(lease=Time)  # make this lease duration durable
+note_quickest = effect()  # a majority has just answered a round; these replicas may be asked first next time
 # Questions to the host.
 high = pure(result=Instance)  # highest instance in the log, at any number
 accepted_at = pure(instance=Instance, result=Number)  # number at which the log has it, or 0

@@ -6,7 +6,6 @@ from tests.kit.solo import cell_of
 
 from fastpaxos_live.config.cell import replica_config
 from fastpaxos_live.spec.formats import ACCEPT, CONFIRM, CONFIRMED, HEARTBEAT, HEARTBEAT_ACK, PROPOSE, STREAM_DATA
-from fastpaxos_live.spec.levels import LEVEL_MIN
 
 OLD, NEW, OK = b"$3\r\nold\r\n", b"$3\r\nnew\r\n", b"+OK\r\n"
 CHANGED = b"-TRYAGAIN the master changed, nothing was done\r\n"
@@ -99,13 +98,6 @@ def test_heartbeats_confirm_if_no_question_arrives(core):
     cell, master = filled(core)
     cell.lose = {CONFIRM}
     assert steps_for(cell, master, b"GET key", OLD) <= BEAT_US // STEP_US + 3
-
-
-def test_below_its_level_a_heartbeat_asks(core):
-    cell, master = filled(core, level_max=LEVEL_MIN)  # the level of a cell during an upgrade
-    for me in cell.ids:
-        assert steps_for(cell, me, b"GET key", OLD) <= 6
-    assert not cell.sent(CONFIRM) and all(sent.frame.instance == 1 for sent in cell.sent(STREAM_DATA))
 
 
 @pytest.mark.parametrize(("replicas", "is_asked"), [(2, False), (3, False), (5, True)])

@@ -21,7 +21,7 @@ include "lag.pyx"         # how far this replica lags behind its master
 include "catchup.pyx"     # fetching and serving chosen entries
 include "sub_leases.pyx"  # their durations and horizons
 include "serials.pyx"     # what promises say about published messages
-include "confirmation.pyx"  # asks a majority whether this replica is still master
+include "confirmation.pyx"  # when and whom a master asks about reads
 include "questions.pyx"   # what the machines ask their host
 include "events.pyx"      # runs the machines; sends; applies
 include "handover.pyx"    # pauses requests for a change of master

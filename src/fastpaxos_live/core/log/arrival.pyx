@@ -156,6 +156,8 @@ cdef bint arrival_on_frame(Log *log, uint32_t peer, const Head *h, const char *d
         catchup_maybe_fetch(log, peer, h)   # as if the frame were lost: the disk or catch-up is behind
     elif h.type == PROPOSE and h.flags:
         arrival_raise_arriving(log, h.number, log.settings.lease_us)
+    elif h.type == CONFIRM or h.type == CONFIRMED:
+        arrival_step(log, peer, h, data)
     elif message_of[h.type]:
         arrival_on_message(log, peer, h, data)
     elif h.type == FETCH:
@@ -165,8 +167,6 @@ cdef bint arrival_on_frame(Log *log, uint32_t peer, const Head *h, const char *d
         catchup_on_fetched(log, peer, h)
     elif h.type == PAUSE:
         return handover_on_frame(log, peer, h)
-    elif h.type == CONFIRM or h.type == CONFIRMED:
-        return confirmation_on_frame(log, peer, h)
     elif OF_DRIVER[h.type]:
         pending_keep_for_driver(log, peer, data, h.length)
     else:
@@ -206,6 +206,7 @@ cdef inline int arrival_step(Log *log, uint32_t peer, const Head *h, const char 
     cdef EventSource source = arrival_source(h, data)
     if WITH_PARTNERS[h.type] and source.size:
         memcpy(&m.partners, source.value, PARTNERS_BYTES)
+        log.machines_used |= (m.partners != 0) << MAJORITY_MACHINE
     elif h.type == BUSY and h.number >= log.machines.acceptor.promised:
         log.has_heard_run = h.flags != 0
     return paxos_step(log, &m, &source)

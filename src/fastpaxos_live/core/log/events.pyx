@@ -65,7 +65,7 @@ cdef int paxos_raise(Log *log, uint32_t type) noexcept nogil:
     return paxos_step(log, &m, NULL)
 
 
-cdef void paxos_note_row(Log *log, int row, const Message *m, const EventSource *source) noexcept nogil:
+cdef inline void paxos_note_row(Log *log, int row, const Message *m, const EventSource *source) noexcept nogil:
     cdef uint32_t slot, id
     if row == ROW_ELECTION_SUSPECT:
         log.jitter_us = paxos_random(log, log.settings.election_us)
@@ -123,6 +123,10 @@ cdef void paxos_execute(Log *log, const Action *action, const EventSource *sourc
             paxos_hold(log, action.to, m)
         elif m.type == M_ACCEPT:
             paxos_send_accept(log, action.to, m, source)
+        elif m.type == M_CONFIRM:
+            confirmation_send(log, m)
+        elif m.type == M_CONFIRMED:
+            confirmation_send_answer(log, action.to, m)
         else:
             paxos_send_message(log, action.to, m)
     elif action.kind == PERSIST:
@@ -146,6 +150,8 @@ cdef void paxos_execute(Log *log, const Action *action, const EventSource *sourc
         log.lease_to_store = m.lease
     elif m.type == M_WANT:
         log.noop_wanted = True
+    elif m.type == M_NOTE_QUICKEST:
+        confirmation_note_quickest(log)
 
 
 # Chosen entries.
@@ -201,7 +207,7 @@ cdef inline void paxos_report_role(Log *log) noexcept nogil:
         expect(
             not log.served or 0 < log.machines.reign.epoch <= log.entries.applied,
             b"a master must apply its epoch before it serves")
-        confirmation_on_role(log)
+        confirmation_reset(log)
         log.host.on_role(log.host.self)
 
 
@@ -212,7 +218,7 @@ cdef void paxos_reconfigure(Log *log) noexcept nogil:
     expect(log.members.first_incarnation <= 1, b"only a members entry can raise the incarnation")
     log.members.incarnation = log.disk.incarnation = members_own_incarnation(log)
     log.members.group = disk_frontier(&log.disk)
-    confirmation_forget_answers(log)
+    confirmation_reset(log)
     for id in range(1, log.replicas + 1):
         if (log.members.voters & ~log.machines.membership.members) >> id & 1:
             m.source = id

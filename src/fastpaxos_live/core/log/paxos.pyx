@@ -48,7 +48,7 @@ cdef struct Log:
     Divergence divergence           # comparisons of log hashes with the master's
     Lag lag                         # how far this replica is behind its master
     HandOverPause pause             # the pause of requests during a hand-over
-    Confirmation confirmation       # the rounds in which a majority confirms that this replica is still master
+    Asking confirmation       # the rounds in which a majority confirms that this replica is still master
     SubLeases sub_leases            # the horizons of sub-leases: bounds for the master's clock while they last
     Serials serials                 # the serial numbers of published messages, which promises report to a new master
     bint announces_run              # the request of this master's long step has run; its BUSY frames say so
@@ -160,12 +160,30 @@ cdef void log_start(Log *log) noexcept nogil:
 cdef void log_note_crash(Log *log, uint32_t partners, uint64_t wait_us) noexcept nogil:
     cdef Message m = paxos_event(log, M_CRASHED)
     m.partners, m.wait = partners, wait_us
-    log.machines_used |= 1 << CRASH_MACHINE
+    log.machines_used |= 1 << CRASH_MACHINE | 1 << MAJORITY_MACHINE
     paxos_step(log, &m, NULL)
 
 
 cdef inline bint log_has_crashed(const Log *log) noexcept nogil:
     return log.machines.crash.state == CRASH_CRASHED
+
+
+cdef inline uint32_t log_partners(Log *log) noexcept nogil:
+    # Return the replicas that this one names in its answers after a crash.
+    return <uint32_t>crash_named(&log.machines, log.now)
+
+
+cdef void log_note_partners(Log *log, uint32_t peer, uint32_t partners) noexcept nogil:
+    # Note that a peer's receipt names these.
+    cdef Message m = paxos_event(log, M_RECEIPT)
+    m.source, m.partners = peer, partners
+    log.machines_used |= 1 << MAJORITY_MACHINE
+    paxos_step(log, &m, NULL)
+
+
+cdef inline uint64_t log_reached_by_majority(Log *log, const uint64_t *values) noexcept nogil:
+    # Return the largest value that a majority has reached, given that of each replica's answers to this master.
+    return majority_holds_kth(&log.machines, values, False, 0)
 
 
 cdef inline uint64_t log_reign_of(const Log *log, uint32_t peer) noexcept nogil:
@@ -204,8 +222,8 @@ cdef void log_tick(Log *log, bint nudge) noexcept nogil:
     timers_tick(log, nudge)
     if not nudge:
         serials_look(log)
-        if confirmation_is_open(log):
-            confirmation_tick(log)
+        if confirmation_asks_again(log):
+            paxos_raise(log, M_OVERDUE)
         handover_tick(log)
 
 
@@ -219,7 +237,9 @@ cdef uint64_t log_wakeup(Log *log) noexcept nogil:
             return log.now
     if pending_is_ready(log):
         return log.now
-    return u64_min(timers_wakeup(log), log.confirmation.late_at) if confirmation_is_open(log) else timers_wakeup(log)
+    if confirmation_is_open(&log.machines):
+        return u64_min(timers_wakeup(log), log.confirmation.late_at)
+    return timers_wakeup(log)
 
 
 # Members and roles.
@@ -350,8 +370,8 @@ cdef inline bint log_may_read(Log *log) noexcept nogil:
 cdef inline void log_ask_majority(Log *log) noexcept nogil:
     # Begin a round of confirmation if one is wanted and due. The clock must have been read after the round was
     # requested.
-    if log.confirmation.is_wanted and confirmation_ask(log):
-        timers_tick(log, True)
+    if log.confirmation.is_wanted and log.served and confirmation_begins_round(log):
+        paxos_raise(log, M_ASK)
 
 
 cdef uint64_t log_lease_left(Log *log) noexcept nogil:

@@ -51,7 +51,6 @@ cdef struct Peer:
     uint64_t round_trip_us       # the shortest lately, on this connection; 0: unknown
     uint64_t answered_at         # when it last answered a heartbeat
     uint64_t heard_at            # when its last frame came
-    uint64_t confirmed           # the last round that it has answered (confirmation.pyx)
     bint bulk_blocked            # channel 1 refused a bulk frame in this turn
     uint64_t voteless_until      # it has asked for entries as a non-voting replica, which counts until then
     # Its log.

@@ -18,7 +18,7 @@ cdef void sub_leases_init(Log *log) noexcept nogil:
     s.sub_lease_wait = s.lease_master // 2
     s.sub_lease = s.sub_lease_wait * s.lease_master // s.lease_grant
     log.machines_used = (1 << (MACHINES if log.settings.sub_leases else MACHINES - SUB_LEASE_MACHINES)) - 1
-    log.machines_used &= ~(1 << CRASH_MACHINE)   # until `log_note_crash`
+    log.machines_used &= ~(1 << CRASH_MACHINE | 1 << MAJORITY_MACHINE)   # until this replica or a peer has crashed
 
 
 cdef inline uint64_t log_sub_lease_wait(const Log *log) noexcept nogil:

@@ -2,12 +2,21 @@
 
 cdef void timers_tick(Log *log, bint nudge) noexcept nogil:
     # Pass ticks until no machine has more to do.
-    cdef Message m = paxos_event(log, M_TICK)
-    m.nudge = nudge
-    if nudge or log.now >= timers_wakeup(log) or timers_wait_for_condition(log):
+    cdef Message m
+    if nudge or (not timers_only_follow(log) and log.now >= timers_wakeup(log)) or timers_wait_for_condition(log):
+        m = paxos_event(log, M_TICK)
+        m.nudge = nudge
         while paxos_step(log, &m, NULL) != IGNORED:
             m.nudge = False
         paxos_apply_chosen(log)
+
+
+cdef inline bint timers_only_follow(Log *log) noexcept nogil:
+    # Whether no timer can expire before a grant to another replica does. That spares most turns `timers_wakeup`.
+    cdef Machines *s = &log.machines
+    return (
+        s.reign.state == REIGN_IDLE and s.coordinator.state == COORDINATOR_IDLE and s.election.state == ELECTION_IDLE
+        and s.acceptor.state == ACCEPTOR_VOTING and not s.lessor.holders and log.now < election_granted(s))
 
 
 cdef inline bint timers_wait_for_condition(Log *log) noexcept nogil:

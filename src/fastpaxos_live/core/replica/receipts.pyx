@@ -8,7 +8,7 @@ cdef struct Serial:
     uint64_t number  # of a frame with messages, within that epoch
 
 cdef struct Receipts:
-    uint64_t number                     # at which it has served last; 0: that was below LEVEL_RECEIPTS
+    uint64_t number                     # at which it has served last
     # Serial numbers of that epoch.
     uint64_t awaited                    # of the last frame that needs receipts; it may not have left yet
     uint64_t confirmed                  # of the last one that has them
@@ -48,25 +48,20 @@ cdef void receipts_on_frame(ReplicaState *replica, uint32_t peer, const Head *h)
     # Take a receipt for this master's epoch.
     cdef Receipts *r = &replica.messages.receipts
     cdef uint64_t serial = u64_min(h.instance, r.awaited)
+    cdef uint32_t partners = h.extra & ((2 << REPLICAS_MAX) - 1)
     r.taken[peer] = u64_max(r.taken[peer], serial)
     if h.sent == r.number and log_counts_vote(&replica.log, peer, h.incarnation):
+        if partners:
+            log_note_partners(&replica.log, peer, partners)
         receipts_count(replica, peer, serial)
 
 
 cdef void receipts_count(ReplicaState *replica, uint32_t id, uint64_t serial) noexcept nogil:
     cdef Receipts *r = &replica.messages.receipts
-    cdef uint32_t one, other, count, replicas = log_replicas(&replica.log)
     debug_expect(serial <= r.awaited, b"only an awaited frame has receipts")
     r.counted[id] = u64_max(r.counted[id], serial)
-    if serial <= r.confirmed:
-        return
-    for one in range(1, replicas + 1):
-        if r.counted[one] > r.confirmed:
-            count = 0
-            for other in range(1, replicas + 1):
-                count += r.counted[other] >= r.counted[one]
-            if count >= log_quorum(&replica.log):
-                r.confirmed = r.counted[one]
+    if serial > r.confirmed:
+        r.confirmed = u64_max(r.confirmed, log_reached_by_majority(&replica.log, r.counted))
 
 
 cdef bint receipts_is_taken_by_all(ReplicaState *replica, uint64_t serial) noexcept nogil:
@@ -91,7 +86,7 @@ cdef void receipts_send(ReplicaState *replica) noexcept nogil:
     cdef Head h = log_head(&replica.log, RECEIPT, r.owed.epoch)
     cdef bint is_final
     debug_expect(r.owed_to > 0, b"a receipt must have a receiver")
-    h.instance, h.sent = r.owed.number, log_durable_promise(&replica.log)
+    h.instance, h.sent, h.extra = r.owed.number, log_durable_promise(&replica.log), log_partners(&replica.log)
     is_final = h.sent >= r.owed_at or not log_incarnation(&replica.log)
     if is_final or not r.is_announced:   # a hand-over must not wait for this replica's disk
         log_send(&replica.log, r.owed_to, 1, &h, NULL, 0)

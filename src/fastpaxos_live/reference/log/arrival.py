@@ -167,6 +167,8 @@ class Arrival:
             self.catchup.maybe_fetch(id, frame)  # as if the frame were lost: the disk or catch-up is behind
         elif type == F.PROPOSE and frame.flags:
             self.events.raise_event(M.M_ARRIVING, number=frame.number, wait=self.settings.lease_us)
+        elif type == F.CONFIRM or type == F.CONFIRMED:
+            self._step(frame, data)
         elif type in MESSAGE_OF:
             self._on_message(frame, data)
         elif type == F.FETCH:
@@ -176,9 +178,6 @@ class Arrival:
             self.catchup.on_fetched(id, frame)
         elif type == F.PAUSE:
             if not self.pause.on_frame(id, frame):
-                raise BadFrame
-        elif type == F.CONFIRM or type == F.CONFIRMED:
-            if not self.events.confirmation.on_frame(id, frame):
                 raise BadFrame
         elif type in F.OF_DRIVER:
             self.pending.keep_for_driver(frame)

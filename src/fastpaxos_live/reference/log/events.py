@@ -185,6 +185,10 @@ class Events:
                 self._hold(action.to, m)
             elif m.type == M.M_ACCEPT:
                 self._send_accept(action.to, m, source)
+            elif m.type == M.M_CONFIRM:
+                self.confirmation.send(self._frame(m))
+            elif m.type == M.M_CONFIRMED:
+                self.peers[action.to].links[1].offer(self._frame(m))
             else:
                 self._send(action.to, m)
         elif action.kind == M.PERSIST:
@@ -202,6 +206,8 @@ class Events:
             self.lease_to_store = m.lease
         elif m.type == M.M_WANT:
             self.noop_wanted = True
+        elif m.type == M.M_NOTE_QUICKEST:
+            self.confirmation.note_quickest()
 
     # --- chosen entries
     def apply_chosen(self) -> None:
@@ -243,7 +249,7 @@ class Events:
     def _report_role(self) -> None:
         if self.is_serving() != self.served:
             self.served = not self.served
-            self.confirmation.on_role(self.served)
+            self.confirmation.reset()
             self.host.on_role()
 
     def reconfigure(self) -> None:
@@ -251,7 +257,7 @@ class Events:
         members = self.members
         members.incarnation = self.disk.incarnation = members.own_incarnation()
         members.group = self.disk.frontier()
-        self.confirmation.forget_answers()
+        self.confirmation.reset()
         for id in members.ids:
             if (members.voters & ~self.machines.membership.members) >> id & 1:
                 self.raise_event(M.M_ADMITTED, source=id)

@@ -13,7 +13,7 @@ is given the other parts that it uses:
     window      entries in flight                     arrival, replay, timers: the sources of events
     space       free space on all disks               handover    pauses requests for a change of master
     sub_leases  their durations and horizons          serials     what promises say about published messages
-    extents     a witness's sparse index              confirmation  asks a majority whether this replica is still master
+    extents     a witness's sparse index              confirmation  when and whom a master asks about reads
 """
 
 from collections import deque
@@ -190,7 +190,8 @@ class PaxosLog:
         self.timers.tick(nudge)
         if not nudge:
             self.serials.look()
-            self.confirmation.tick()
+            if self.confirmation.asks_again():
+                self.events.raise_event(M.M_OVERDUE)
             self.pause.tick()
 
     def wakeup(self) -> int:
@@ -330,6 +331,18 @@ class PaxosLog:
         """Return whether this incarnation of a peer votes."""
         return self.members.is_voter(id, incarnation)
 
+    def partners(self) -> int:
+        """Return the replicas that this one names in its answers after a crash, as bits."""
+        return M.crash_named(self.machines, self.time.now)
+
+    def note_partners(self, peer: int, partners: int) -> None:
+        """Note that a peer's receipt names these."""
+        self.events.raise_event(M.M_RECEIPT, source=peer, partners=partners)
+
+    def reached_by_majority(self, values: list[int]) -> int:
+        """Return the largest value that a majority has reached, given that of each replica's answers to this master."""
+        return M.majority_holds_kth(self.machines, values)
+
     def note_serial(self, number: int, epoch: int, awaited: int, applied: int) -> None:
         """See `Serials.note`."""
         self.serials.note(number, epoch, awaited, applied)
@@ -365,10 +378,10 @@ class PaxosLog:
 
     # --- confirmations
     def next_round(self) -> int:
-        return self.confirmation.asked + 1
+        return self.machines.confirmation.asked + 1
 
     def confirmed_round(self) -> int:
-        return self.confirmation.confirmed
+        return self.machines.confirmation.confirmed
 
     def want_round(self) -> None:
         """Let `ask_majority` begin the next round of confirmation."""
@@ -379,16 +392,17 @@ class PaxosLog:
 
         The clock must have been read after the round was requested.
         """
-        if self.confirmation.ask():
-            self.timers.tick(nudge=True)
+        if self.confirmation.is_wanted and self.events.served and self.confirmation.begins_round():
+            self.events.raise_event(M.M_ASK)
 
     def backs(self, master: int, number: int) -> bool:
         """See `Confirmation.backs`."""
         return self.confirmation.backs(master, number)
 
     def is_majority_with(self, frame: Frame, number: int) -> bool:
-        """See `Confirmation.is_majority_with`."""
-        return self.confirmation.is_majority_with(frame, number)
+        """Return whether this master and the sender of a frame, which `backs` it at that number, are a majority."""
+        is_voter = self.members.is_voter(frame.sender, frame.incarnation)
+        return is_voter and M.confirmation_is_vouched(self.machines, frame.sender, number)
 
     # --- sub-leases
     def note_master_clock(self, ahead_ms: int) -> None:

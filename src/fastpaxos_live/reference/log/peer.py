@@ -124,7 +124,6 @@ class Peer:
     round_trip_us: int = 0  # the shortest lately, on this connection; 0: unknown
     answered_at: int = 0  # when it last answered a heartbeat
     heard_at: int = 0  # when its last frame came
-    confirmed: int = field(default=0, kw_only=True)  # the last round that it has answered (confirmation.py)
     bulk_blocked: bool = False  # channel 1 refused a bulk frame in this turn
     # Its log.
     stored: int = 0  # its disk has all entries up to here, as it reported

@@ -18,13 +18,15 @@ from ...spec.formats import RECEIPT
 from ...spec.limits import REPLICAS_MAX
 from ..log.paxos import PaxosLog
 
+PARTNERS_MASK = (2 << REPLICAS_MAX) - 1
+
 
 class Receipts:
     """Those that one replica collects as master, and the one that it owes."""
 
     def __init__(self, log: PaxosLog) -> None:
         self.log, self._me = log, log.given_settings().replica
-        self.number = 0  # at which it has served last; 0: that was below LEVEL_RECEIPTS
+        self.number = 0  # at which it has served last
         # Serial numbers of that epoch.
         self.awaited = 0  # of the last frame that needs receipts; it may not have left yet
         self.confirmed = 0  # of the last one that has them
@@ -52,13 +54,15 @@ class Receipts:
         serial = min(frame.instance, self.awaited)
         self._taken[peer] = max(self._taken[peer], serial)
         if frame.sent == self.number and self.log.counts_vote(peer, frame.incarnation):
+            if partners := frame.extra & PARTNERS_MASK:
+                self.log.note_partners(peer, partners)
             self._count(peer, serial)
 
     def _count(self, id: int, serial: int) -> None:
         counted = self._counted
         counted[id] = max(counted[id], serial)
         if serial > self.confirmed:
-            self.confirmed = max(self.confirmed, sorted(counted, reverse=True)[self.log.quorum() - 1])
+            self.confirmed = max(self.confirmed, self.log.reached_by_majority(counted))
 
     def is_taken_by_all(self, serial: int) -> bool:
         """Return whether each peer that is heard has had this frame, or found a gap."""
@@ -78,5 +82,5 @@ class Receipts:
         promised = log.durable_promise()
         is_final = promised >= number or not log.incarnation()
         if is_final or not self._is_announced:  # a hand-over must not wait for this replica's disk
-            log.send(peer, 1, log.frame(RECEIPT, number=epoch, instance=serial, sent=promised))
+            log.send(peer, 1, log.frame(RECEIPT, number=epoch, instance=serial, sent=promised, extra=log.partners()))
         self._owed, self._is_announced = None if is_final else self._owed, True

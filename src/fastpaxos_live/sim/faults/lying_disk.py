@@ -1,5 +1,6 @@
 """A disk that ignores flushes, and loses its cache with the power. Nothing on it shows the loss (spec/crash.py)."""
 
+from functools import partial
 from typing import TYPE_CHECKING
 
 from ...disk.names import LOCK
@@ -26,15 +27,40 @@ def lose_cache(ctx: FaultContext) -> str | None:
     ctx.random.shuffle(others)
     lagging = others[: (len(voters) - 1) // 2]
     liar = ctx.random.choice([node for node in voters if node not in lagging])
-    files = {
-        name: bytes(file.data)
-        for name, file in liar.disk.files.items()
-        if name == LOCK or file_number(name) is not None
-    }
     wait = ctx.leases(0.2, 0.8)
     ctx.cut([pair for other in lagging for pair in both_ways(other, ctx.others(other))], wait)
-    ctx.world.after(wait, _cut_power, ctx, liar, lagging, files, _versions(ctx))
+    ctx.world.after(wait, _cut_power, ctx, liar, lagging, _log_files(liar), _versions(ctx))
     return f"replica {liar.id}, after {wait} us, while {[other.id for other in lagging]} lag"
+
+
+def forget_successor(ctx: FaultContext) -> str | None:
+    """Freeze the master with its clocks, until a bare majority has served without it, of which one disk forgets that.
+
+    The master goes on beside that disk and the minority, while the others are out of reach.
+    """
+    master, voters, world = ctx.master(), ctx.voters(), ctx.world
+    if master not in voters or len(voters) < 3 or not _is_whole(ctx) or world.network.blocked:
+        return None
+    if world.now < master.paused_until or not world.plan.quorum_reads:
+        return None
+    liar, *others = ctx.random.sample([other for other in voters if other is not master], len(voters) - 1)
+    honest, lagging = others[: len(voters) // 2], [master, *others[len(voters) // 2 :]]
+    wait = world.plan.patience_us + ctx.leases(2.5, 4)
+    frozen = wait + ctx.leases(0.1, 1.5)
+    master.pause(frozen)
+    master.clock.stop()
+    world.after(frozen, partial(master.clock.resume, with_wall=ctx.random.random() < 0.5))
+    ctx.cut([pair for other in lagging for pair in both_ways(other, [liar, *honest])], wait)
+    world.after(wait, _forget, ctx, liar, honest, _log_files(liar), _versions(ctx))
+    return f"replica {liar.id}, after {wait} us without {[other.id for other in lagging]}"
+
+
+def _log_files(node: Node) -> dict[str, bytes]:
+    return {
+        name: bytes(file.data)
+        for name, file in node.disk.files.items()
+        if name == LOCK or file_number(name) is not None
+    }
 
 
 def _is_whole(ctx: FaultContext) -> bool:
@@ -51,6 +77,10 @@ def _versions(ctx: FaultContext) -> list[tuple[int, int, int]]:
     return [(node.id, node.boots, node.data_dir.meta.begins.position) for node in ctx.voters()]
 
 
+def _may_lie(ctx: FaultContext, liar: Node, versions: list[tuple[int, int, int]]) -> bool:
+    return ctx.world.faulty and _is_whole(ctx) and _versions(ctx) == versions and may_be_damaged(ctx, liar)
+
+
 def _cut_power(
     ctx: FaultContext,
     liar: Node,
@@ -59,15 +89,33 @@ def _cut_power(
     versions: list[tuple[int, int, int]],
 ) -> None:
     world = ctx.world
-    if not (world.faulty and _is_whole(ctx) and _versions(ctx) == versions and may_be_damaged(ctx, liar)):
+    if not _may_lie(ctx, liar, versions):
         return
     spared = lagging if ctx.random.random() < 0.5 else []
     for node in (node for node in ctx.nodes() if node not in spared):
         node.power_off()
         world.after(ctx.leases(0.01, 0.1) if node in (liar, *lagging) else ctx.leases(*AWAY_LEASES), node.start)
+    _roll_back(ctx, liar, files)
+    world.count("cache_lost")
+
+
+def _forget(
+    ctx: FaultContext, liar: Node, honest: list[Node], files: dict[str, bytes], versions: list[tuple[int, int, int]]
+) -> None:
+    if not _may_lie(ctx, liar, versions) or any(node.id in liar.data_dir.meta.absent for node in honest):
+        return
+    rest = [node for node in ctx.nodes() if node not in honest]
+    ctx.cut([pair for node in honest for pair in both_ways(node, rest)], ctx.leases(*AWAY_LEASES))
+    liar.power_off()
+    ctx.world.after(ctx.leases(0.01, 0.1), liar.start)
+    _roll_back(ctx, liar, files)
+    ctx.world.count("successor_forgotten")
+
+
+def _roll_back(ctx: FaultContext, liar: Node, files: dict[str, bytes]) -> None:
+    world = ctx.world
     liar.roll_back(files)
     liar.damage, liar.sure = ctx.name, False
-    world.count("cache_lost")
     if ctx.random.random() < 0.5:  # the mark must outlast a process
         world.after(ctx.leases(0.2, 0.9), _restart, liar)
     world.after(ctx.leases(AWAY_LEASES[1] + 2, AWAY_LEASES[1] + 4), _forgive, ctx, liar)
@@ -85,4 +133,4 @@ def _forgive(ctx: FaultContext, liar: Node) -> None:
             liar.damage, liar.sure = "", True
 
 
-KINDS: tuple[Fault, ...] = (lose_cache,)
+KINDS: tuple[Fault, ...] = (lose_cache, forget_successor)

@@ -35,7 +35,7 @@ NOT_IN_SWARM = frozenset((
     "zero_end", "upgrade", "downgrade", "finish", "first_start", "wipe_majority", "change_members", "disturb_change",
     "oversleep", "removed_returns", "cut_followers", "hang_follower", "stall_holder", "hidden_rollback", "late_nack",
     "walls_set", "throttle", "retune", "power_retuned", "blackout", "kill_client", "trial", "zero_tail",
-    "zero_after_power", "stale_value", "fall_behind", "lose_cache", "crash_publishing",
+    "zero_after_power", "stale_value", "fall_behind", "lose_cache", "forget_successor", "crash_publishing",
 ))  # fmt: skip
 NOT_IN_BASIC = frozenset(("disk_hang", "wall_wrong"))
 DRAWN = tuple(kind for kind in FAULTS if kind not in NOT_IN_SWARM)
@@ -53,6 +53,7 @@ QUEUES_SHARE = 0.5  # in which consumers wait for jobs
 ALWAYS_NEW_SHARE = 0.25  # in which each start has --new
 SICK_SHARE = 0.12  # in which all clocks are corrected; as many with starved replicas, and with slow syncs
 _FROZEN_SHARE = 0.3  # in which reads are confirmed, and machines are frozen with their clocks
+_LYING_SHARE = 0.4  # of those, in which a disk forgets the successor of a frozen master
 _LONG_FRAMES_SHARE = 0.25  # in which frames of a few KiB count as long
 _SLIPS_SHARE = 0.1  # after which a clumsy operator gets a cell
 
@@ -96,6 +97,8 @@ def draw_plan(random: Draws) -> Plan:
     if random.happens("frozen", _FROZEN_SHARE):
         frozen = {"vm_pause": random["vm_pause"].choice((3, 10)) * plan.lease_us}
         plan = replace(plan, quorum_reads=True, faults=plan.faults | frozen)
+        if random.happens("lying disk", _LYING_SHARE):
+            plan = _with_lying_disk(plan, 4 * plan.lease_us)
     plan = _with_sickness(random, plan)
     return _with_changes(random, plan) if random.happens("members", MEMBERS_SHARE) else plan
 
@@ -418,6 +421,19 @@ def lying_disk_plan(random: Draws) -> Plan:
         torn_tail_plan(random), replicas=random["replicas"].choice((3, 3, 4, 5)), zeros=False, value_bytes=300,
         clients=3, readers=1, think_us=10_000, limits={"crash_wait_s": 120.0}, faults=faults,
     )  # fmt: skip
+
+
+@by_name
+def forgotten_master_plan(random: Draws) -> Plan:
+    """Draw a plan in which a master is frozen, and a disk forgets its successor."""
+    plan = replace(lying_disk_plan(random), faults={}, pushes_us=random["pushes_us"].choice((0, 40_000)))
+    return _with_lying_disk(plan, 200_000)
+
+
+def _with_lying_disk(plan: Plan, every_us: int) -> Plan:
+    # The others may be away for longer than a simulated wait after a crash, but not for two minutes.
+    faults, limits = plan.faults | {"forget_successor": every_us}, plan.limits | {"crash_wait_s": 120.0}
+    return replace(plan, quorum_reads=True, faults=faults, limits=limits)
 
 
 @by_name
@@ -1235,5 +1251,5 @@ PLANS.update((draw.__name__.removesuffix("_plan"), draw) for draw in (
     long_steps_plan, troubled_long_steps_plan, script_reads_plan, eviction_plan, cluster_plan, moves_plan,
     stepping_plan, troubled_moves_plan, uncopied_clocks_plan, repairs_plan, settings_plan, blackout_plan,
     remedies_plan, service_plan, trials_plan, syncs_plan, tight_cache_plan, zeroes_plan, late_wait_plan,
-    long_entries_plan, lying_disk_plan, witness_plan, copies_plan,
+    long_entries_plan, lying_disk_plan, forgotten_master_plan, witness_plan, copies_plan,
 ))  # fmt: skip

@@ -397,7 +397,7 @@ class Simulation:
         voters = [self.place(id) for id in members.voters]
         sound = [node.id for node in voters if not node.damage and not node.is_non_voting()]
         needs_all = self.plan.steady_us or self.plan.always_new and not self.check.values
-        needs_all = needs_all or "lose_cache" in self.plan.faults  # elections wait for longer than the run
+        needs_all = needs_all or "crash_wait_s" in self.plan.limits  # majorities wait for longer than the run
         drawn = {} if needs_all else draw_broken(random, sound, min(map(members.spare, members.configurations())))
         self.broken = {replica: kind for replica, kind in drawn.items() if self.faults.takes(f"{PERMANENT}#{replica}")}
         self.network.heal(pairs_cut(random, self.broken, len(self.nodes) - 1))

@@ -6,6 +6,8 @@ class Store:
     stored: durable[Instance]
     at: Map[Instance, Number]              # at which number
 
+    def is_safe(a, some: Replicas): return quorum(some - {me})
+
     def put(a, m: Put):
         when(m.instance == a.stored + 1, m.number >= a.at[m.instance])
         a.stored, a.at[m.instance] = m.instance, m.number
@@ -20,7 +22,7 @@ class Filler:
     heard: Map[Replica, Time]
     late: Replicas
 
-    def base(f, now: Time): return kth(f.heard, now)
+    def base(f, now: Time): return kth(f.heard, now, by=own.store.is_safe)
     def ready(f, m): return f.state == "idle" or min(f.sent, own.store.stored) == own.store.stored
     def put(f, m, value: Span):
         f.sent = f.sent + 1
@@ -43,7 +45,7 @@ class Filler:
         f.late = f.late | {m.sender}
         send(OTHERS, Put(size(own.store.stored), own.store.stored, OLD))
     def slow(f: "filling", m: Tick):
-        when(m.urgent or m.now >= f.base(m.now) + WAIT, not quorum(f.late))
+        when(m.urgent or m.now >= f.base(m.now) + WAIT, not own.store.is_safe(f.late))
         f.heard[me] = m.now
         wake(m.sender)
     ignore(Tick)
