@@ -138,6 +138,37 @@ def test_a_text_is_the_same_however_it_is_saved(tmp_path, encoding, pack):
     assert "".join(unpacked(Drops(data), "f").pieces()) == TEXT
 
 
+def zstd_with_sum(data):
+    return zstd.compress(data, options={zstd.CompressionParameter.checksum_flag: 1})
+
+
+@pytest.mark.parametrize("pack", [gzip.compress, bz2.compress, lzma.compress, zstd_with_sum])
+@pytest.mark.parametrize("kind", [io.BytesIO, Drops])
+def test_joined_streams_are_read_whole_or_refused(pack, kind):
+    first, second = b"first\n" * 30_000, bytes(range(256))
+    assert unpacked(kind(pack(first) + pack(b"") + pack(second)), "f").read() == first + second
+    head, tail = pack(first), pack(second)
+    flipped = (tail[:at] + bytes([tail[at] ^ 4]) + tail[at + 1 :] for at in (0, 3, 5, 40, len(tail) - 1))
+    for rest in *flipped, tail[:1], tail[:-1], b"more\n", bytes(4) + b"more\n":
+        try:
+            assert unpacked(kind(head + rest), "f").read() == first + second  # no sum covers some bytes of a head
+        except InputError as error:
+            assert "compressed data" in str(error)
+
+
+@pytest.mark.parametrize(
+    ("data", "content"),
+    [
+        (lzma.compress(b"a") + bytes(4) + lzma.compress(b"b") + bytes(1 << 17), b"ab"),
+        (b"\x50\x2a\x4d\x18\x04\0\0\0size" + zstd.compress(b"ab"), b"ab"),
+        ("BZh9,größe\n".encode(),) * 2,
+    ],
+    ids=["padded xz", "pzstd", "text"],
+)
+def test_unusual_files_are_read(data, content):
+    assert unpacked(io.BytesIO(data), "f").read() == content
+
+
 @pytest.mark.parametrize(
     ("data", "words"),
     [

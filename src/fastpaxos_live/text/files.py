@@ -4,7 +4,7 @@ import io
 import os
 import re
 import sys
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from contextlib import ExitStack, contextmanager
 from typing import Any
 
@@ -17,6 +17,12 @@ HEAD_BYTES = 512  # enough to recognize any format
 PIECE_CHARACTERS = 1 << 20
 BLOCK_CHARACTERS = 1 << 16
 
+COMPRESSED = {  # the marks of the formats, by xopen's names
+    "gz": rb"\x1f\x8b",
+    "bz2": rb"BZh[1-9](1AY&SY|\x17rE8P\x90)",  # a block or the end follows, unlike in a text that begins with BZh
+    "xz": rb"\xfd7zXZ\0",
+    "zst": rb"\x28\xb5\x2f\xfd|[\x50-\x5f]\x2a\x4d\x18",  # pzstd begins with a skippable frame
+}
 UNREADABLE = {
     rb"\x04\x22\x4d\x18": "it is compressed with lz4: unpack it with `lz4 -d`",
     rb"PK\x03\x04": "it is a zip archive or a spreadsheet: unpack it, or save it as CSV",
@@ -93,14 +99,48 @@ def _line_ends(before: str, piece: str) -> int:
     return piece.count("\n") + lone_returns - (before[-1:] == "\r" and piece[:1] == "\n")
 
 
+class _Streams:
+    """The content of joined streams. Python's readers of bzip2 and xz take a damaged one for garbage, and just end."""
+
+    def __init__(self, file: Stream, decompressor: Callable[[], Any], padding: bytes = b"") -> None:
+        self._file, self._next, self._padding, self._present = file, decompressor, padding, decompressor()
+
+    def read1(self, size: int) -> bytes:
+        while True:
+            if self._present.eof:
+                data = self._present.unused_data.lstrip(self._padding)
+                while not data:
+                    if not (data := self._file.read1()):
+                        return b""
+                    data = data.lstrip(self._padding)
+                self._present = self._next()
+            elif not self._present.needs_input:
+                data = b""
+            elif not (data := self._file.read1()):
+                raise EOFError
+            if content := self._present.decompress(data, size):
+                return content
+
+
+def _content(stream: Stream, format: str) -> Any:
+    # Most commands are spared these slow imports.
+    from bz2 import BZ2Decompressor
+    from lzma import FORMAT_XZ, LZMADecompressor
+
+    from xopen import xopen
+
+    if format == "bz2":
+        return _Streams(stream, BZ2Decompressor)
+    if format == "xz":
+        return _Streams(stream, lambda: LZMADecompressor(FORMAT_XZ), padding=b"\0")
+    return xopen(stream, "rb", threads=0, format=format)
+
+
 def unpacked(file: Any, label: str) -> Stream:
     """Return the content of an open, buffered binary file, decompressed if it is compressed. Raises InputError."""
     stream = Stream(file, label)
-    if not stream.head.isascii():  # nothing compressed is, and most commands are spared a slow import
-        from xopen import xopen
-
-        if (content := xopen(stream, "rb", threads=0)) is not stream:
-            stream = Stream(content, label, compressed=True)
+    if format := next((name for name, mark in COMPRESSED.items() if re.match(mark, stream.head)), None):
+        stream = Stream(_content(stream, format), label, compressed=True)
     for mark, reason in UNREADABLE.items():
         if re.match(mark, stream.head):
             raise InputError(f"{label}: {reason}")
