@@ -109,6 +109,10 @@ class Users:
         is_default = login in (self.configured, spec.LOGIN_UNNAMED)
         return grants.get(login) or (grants.get(spec.LOGIN_ANONYMOUS) if is_default else None)
 
+    def grant_of_user(self, user: int) -> Grant | None:
+        """Return the rights of a user by its id, or None if it can't log in."""
+        return next((grant for grant in self._parts[0].values() if grant.user == user), None)
+
 
 def _decode(table: bytes) -> tuple[dict[int, Grant], bytes]:
     # Raises ValueError.

@@ -195,7 +195,7 @@ class Service:
             self._config_commands,
             WaitCommands(replica, runtime, cell, self.settings, self.copies, self.syncs),
             SentinelCommands(replica, runtime, cell, self.sentinel, messages),
-            ProxyCommands(host.context, cell, self.hub, self.sentinel),
+            ProxyCommands(host.context, cell, self.hub, self.sentinel, self.access),
             UserCommands(runtime, system, cell, self.access, self.table),
             ClusterCommands(replica, cell, clients, self.agent),
             MemberCommands(host.context, cell),

@@ -48,7 +48,9 @@ class TooMany(Exception):
 def pushes_of(listener: Listener, globs: dict[bytes, Glob], channel: bytes, message: bytes, kind: int) -> bytes:
     """Return what one connection gets of a message. `globs` are its patterns."""
     texts = [text for text in globs if matches(globs[text], len(text), channel)] if kind == CHANNEL else []
-    heads = [head(listener.resp, 3) + _MESSAGE[kind]] * (channel in listener.names[kind])
+    texts = [text for text in texts if (PATTERN, text) not in listener.overheard]
+    is_subscribed = channel in listener.names[kind] and (kind, channel) not in listener.overheard
+    heads = [head(listener.resp, 3) + _MESSAGE[kind]] * is_subscribed
     heads += (head(listener.resp, 4) + _MESSAGE[PATTERN] + bulk(text) for text in texts)
     return b"".join(each + bulk(channel) + bulk(message) for each in heads)
 

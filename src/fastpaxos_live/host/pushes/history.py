@@ -1,8 +1,8 @@
 """The last messages of the cell, from which the subscribers of a proxy resume after a move.
 
 Such a connection gets its pushes in *parcels*: a push of a position, and of a string with the pushes before it. At
-another replica it names its last position, subscribes, and gets what came after that, for the subscriptions that its
-user may have (docs/internals/proxy.md).
+another replica it names its last position, subscribes, and gets what came after that, unless its user lacked the right
+to one of these subscriptions at the time of any such message (docs/internals/proxy.md).
 """
 
 from collections import deque
@@ -11,8 +11,10 @@ from itertools import takewhile
 from typing import NamedTuple
 
 from ...codec.glob import Glob
+from ...codec.users import Users
 from ...spec.formats import PositionRecord, packing
 from ...spec.pushes import HISTORY_BYTES_MAX
+from ...spec.rights import LOGIN_ANONYMOUS
 from .audience import PATTERN
 from .channels import Channels, pushes_of
 from .driver import Driver
@@ -35,11 +37,12 @@ class Mark(NamedTuple):
     is_tail: bool  # see POSITION_TAIL
 
 
-Message = tuple[bytes, bytes, int]  # its channel, its text, and CHANNEL or SHARD
+# Its channel, its text, CHANNEL or SHARD, the users at its time, and the bytes that it counts.
+Message = tuple[bytes, bytes, int, Users, int]
 
 
 def _size(item: Mark | Message) -> int:
-    return ITEM_BYTES if isinstance(item, Mark) else ITEM_BYTES + len(item[0]) + len(item[1])
+    return ITEM_BYTES if isinstance(item, Mark) else item[4]
 
 
 class History:
@@ -50,6 +53,8 @@ class History:
         self.keepers: dict[Listener, None] = {}  # the connections of proxies: those that watch, and subscribers
         self._items: deque[Mark | Message] = deque()
         self._bytes = 0
+        self._users = Users(b"", LOGIN_ANONYMOUS)
+        self._uncounted_bytes = 0  # of that table, until a message keeps it
         self._told: bytes | None = b""  # the last position that all have got
         self._is_refreshing = False
 
@@ -79,7 +84,12 @@ class History:
     def add(self, channel: bytes, message: bytes, kind: int) -> None:
         """Take a message, before it is delivered."""
         self._outlets.position = None
-        self._append((channel, message, kind))
+        size, self._uncounted_bytes = ITEM_BYTES + len(channel) + len(message) + self._uncounted_bytes, 0
+        self._append((channel, message, kind, self._users, size))
+
+    def follow_users(self, table: bytes) -> None:
+        """Take the table of users for the further messages."""
+        self._users, self._uncounted_bytes = Users(table, LOGIN_ANONYMOUS), len(table)
 
     def mark(self, record: bytes, is_tail: bool) -> None:
         """Take a position."""
@@ -141,17 +151,28 @@ class History:
         listener.withheld, listener.resumes_at = listener.withheld or bytearray(), resumes_at
         self._outlets.tell_position(listener)
 
-    def resume(self, listener: Listener, then: Callable[[bool], None]) -> None:
-        """Push what a connection has missed of its subscriptions. `then` learns whether that was possible."""
-        self._channels.under_way.append(self._replaying(listener, then))
+    def resume(self, listener: Listener, may_hear: Callable[[Users], bool], then: Callable[[bool], None]) -> None:
+        """Push what a connection has missed of its subscriptions. `then` learns whether that was possible.
 
-    def _replaying(self, listener: Listener, then: Callable[[bool], None]) -> Iterator[bool]:
+        `may_hear` returns whether a table of users allows all these subscriptions.
+        """
+        self._channels.under_way.append(self._replaying(listener, may_hear, then))
+
+    def _replaying(
+        self, listener: Listener, may_hear: Callable[[Users], bool], then: Callable[[bool], None]
+    ) -> Iterator[bool]:
         # The hub takes no notice meanwhile, so no message comes between these and the next ones.
         items = self._after(listener.resumes_at) if listener.resumes_at else None
         globs, missed = {text: Glob(text) for text in listener.names[PATTERN]}, bytearray()
+        allowing = None  # the last table that was checked
         for item in items or ():
             if not isinstance(item, Mark) and not listener.is_gone:
-                missed += (pushes := pushes_of(listener, globs, *item))
+                channel, message, kind, users, _ = item
+                if users is not allowing:
+                    self._outlets.work += _TEST_WORK * sum(map(len, listener.names)) + len(users.table)
+                    if not may_hear(allowing := users):  # to leave the message out would be a silent loss
+                        return then(False)
+                missed += (pushes := pushes_of(listener, globs, channel, message, kind))
                 self._outlets.work += _TEST_WORK * (1 + len(globs)) + len(pushes)
                 self._outlets.enforce_limit(listener, len(missed))
                 yield True

@@ -264,6 +264,7 @@ class Hub:
         if table_revision(table) > self.revision:
             self.revision = table_revision(table)
             self.outlets.work += _TABLE_BYTE_WORK * len(table)
+            self.history.follow_users(table)
             if (letters := self.events_in(table)) is not None:
                 self.keyspace.choose(letters)
         self.on_users()

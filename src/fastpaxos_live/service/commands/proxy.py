@@ -8,6 +8,8 @@ from ..cell import Cell
 from ..reply import LATER, CommandError, Encoded
 from ..request import Request
 from ..sentinel import Sentinel
+from ..users.access import Access
+from .pubsub import may_hear
 
 _GAP = "NOMESSAGES this replica does not have all messages after that position"
 
@@ -15,12 +17,13 @@ _GAP = "NOMESSAGES this replica does not have all messages after that position"
 class ProxyCommands:
     """The subcommands of FPL.PROXY."""
 
-    def __init__(self, context: Context, cell: Cell, hub: Hub, sentinel: Sentinel) -> None:
+    def __init__(self, context: Context, cell: Cell, hub: Hub, sentinel: Sentinel, access: Access) -> None:
         self._context = context
         self._replica = context.replica
         self._cell = cell
         self._hub = hub
         self._sentinel = sentinel
+        self._access = access
 
     async def fpl_proxy_master(self, request: Request) -> object:
         await self._cell.require_level(request, LEVEL_SETTLING)
@@ -48,6 +51,11 @@ class ProxyCommands:
             return Encoded(OK)
         if self._hub.may_get_events(listener):
             raise CommandError("NOMESSAGES no replica keeps keyspace events")
-        history.resume(listener, lambda is_whole: request.answer(Encoded(OK) if is_whole else CommandError(_GAP)))
+        grant = self._access.grant_of(client)
+        history.resume(
+            listener,
+            lambda users: may_hear(grant and users.grant_of_user(grant.user), listener),
+            lambda is_whole: request.answer(Encoded(OK) if is_whole else CommandError(_GAP)),
+        )
         self._hub.continue_soon()
         return LATER

@@ -205,8 +205,7 @@ class PubsubCommands:
                 outlets.cut(listener)
             if not listener.gets_messages():
                 continue
-            grant = self._access.grant_of(client)
-            if grant is None or not grant.is_free and denial_of(_only_channels(grant), _demands(listener, grant)):
+            if not may_hear(self._access.grant_of(client), listener):
                 outlets.cut(listener)
 
     def follow_map(self) -> None:
@@ -217,6 +216,11 @@ class PubsubCommands:
             self._hub.tracking.invalidate_all()
         elif channels.receivers[SHARD] and (owners := self._replica.cluster_map()):
             channels.keep_shards(lambda name: owners[key_slot(name)] == OWNER_SELF)
+
+
+def may_hear(grant: Grant | None, listener: Listener) -> bool:
+    """Return whether a user with these rights may have all the subscriptions of a connection."""
+    return grant is not None and (grant.is_free or not denial_of(_only_channels(grant), _demands(listener, grant)))
 
 
 def _only_channels(grant: Grant) -> Grant:
