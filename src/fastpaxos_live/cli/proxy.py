@@ -1,6 +1,5 @@
 """`fastpaxos-live proxy`: looks like one Redis to an application, and hides the failovers of a cell from it."""
 
-import ssl
 from contextlib import ExitStack
 from pathlib import Path
 from typing import Annotated
@@ -11,31 +10,30 @@ import uvloop
 from ..client.login import Login
 from ..ops.errors import CommandFailed
 from ..ops.metrics import parse_metrics, serve_metrics
-from ..ops.proxy import Doors, ProxyServer, Refused
+from ..ops.proxy import Doors, DoorTls, ProxyServer, Refused
 from ..ops.remote.query import ADDRESS_HELP
 from ..proxy.proxy import Options
+from ..server.listening import on_loopback
 from ..server.logging import configure_logging
+from ..server.sockets import Binding, local_endpoints
 from ..text import Address, InputError, parse_size
-from ..text.hosts import is_loopback
 from .choices import seconds_option
 
 PORT = 6379
 MEMORY_MIN = 16 << 20
+_IN_THE_CLEAR = "would carry passwords and data in the clear: add --tls-cert, or --insecure"
 
 
-def _context(certificate: Path | None, key: Path | None) -> ssl.SSLContext | None:
-    if certificate is None:
-        if key is not None:
-            raise InputError("--tls-key needs --tls-cert")
-        return None
-    context = ssl.create_default_context(ssl.Purpose.CLIENT_AUTH)
+def _binding(door: Address, may_be_public: bool) -> Binding:
     try:
-        context.load_cert_chain(certificate, key, password="")
-    except ssl.SSLError:
-        raise InputError(f"{certificate}: expected a certificate and its key without a password, in PEM") from None
+        endpoints = local_endpoints(door)
     except OSError as error:
-        raise InputError(f"{key if certificate.is_file() and key else certificate}: {error.strerror}") from None
-    return context
+        raise CommandFailed(error.strerror or str(error)) from None
+    try:
+        endpoints = endpoints if may_be_public else on_loopback(endpoints, _IN_THE_CLEAR)
+    except PermissionError as error:
+        raise InputError(error.strerror) from None
+    return Binding("", lambda: endpoints)
 
 
 def proxy(
@@ -47,7 +45,9 @@ def proxy(
     socket: Annotated[Path | None, typer.Option(metavar="FILE", help="Listen on this Unix socket.")] = None,
     tls_cert: Annotated[Path | None, typer.Option(metavar="FILE", help="The certificate for clients.")] = None,
     tls_key: Annotated[Path | None, typer.Option(metavar="FILE", help="The key of that certificate.")] = None,
-    insecure: Annotated[bool, typer.Option("--insecure", help="Listen beyond loopback without TLS.")] = False,
+    insecure: Annotated[
+        bool, typer.Option("--insecure", help="Serve other machines without TLS, a password or a certificate.")
+    ] = False,
     wait: Annotated[float, seconds_option("Requests wait this long for a master.", 1)] = Options().wait_s,
     memory: Annotated[
         str, typer.Option(metavar="SIZE", help="For requests and replies; above it, the largest client is closed.")
@@ -61,14 +61,15 @@ def proxy(
     Run it beside the application. It has no data. Clients log in as themselves; the proxy's own login needs only
     +fpl.proxy|master. SIGTERM lets it answer the requests that have come.
     """
-    login, tls = Login.of_environment(), _context(tls_cert, tls_key)
+    if tls_key is not None and tls_cert is None:
+        raise InputError("--tls-key needs --tls-cert")
+    login, tls = Login.of_environment(), None if tls_cert is None else DoorTls(tls_cert, tls_key)
     addresses, options = login.addresses(address), Options(wait, parse_size(memory))
     door = None if port is None and socket is not None else Address(bind.strip("[]"), port or PORT)
     listens = parse_metrics(metrics)
     if options.memory_bytes < MEMORY_MIN:
         raise InputError(f"--memory {memory}: expected at least 16MiB")
-    if door is not None and tls is None and not insecure and not is_loopback(door.host):
-        raise InputError(f"--bind {bind} would carry passwords and data in the clear: add --tls-cert, or --insecure")
+    binding = None if door is None else _binding(door, may_be_public=insecure or tls is not None)
     configure_logging()
 
     async def run() -> None:
@@ -76,7 +77,7 @@ def proxy(
         with ExitStack() as stack:
             if listens is not None:
                 stack.callback(serve_metrics(listens, server))
-            await server.run(Doors(door, None if socket is None else str(socket), tls))
+            await server.run(Doors(binding, None if socket is None else str(socket), tls, insecure))
 
     try:
         uvloop.run(run())

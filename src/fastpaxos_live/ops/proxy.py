@@ -7,18 +7,23 @@ import socket
 import ssl
 from collections.abc import Coroutine, Iterator, Sequence
 from contextlib import ExitStack, suppress
+from functools import partial
+from itertools import chain
+from pathlib import Path
 from typing import TYPE_CHECKING, Any, NamedTuple
 
-from ..client.login import Login
+from ..client.login import Login, Trust
 from ..proxy._relay import End
 from ..proxy.kinds import Words
 from ..proxy.proxy import Options, Proxy
 from ..server.edge._proxy import ProxyEdge
 from ..server.runtime import AsyncioRuntime
-from ..server.sockets import Listener, error_text, raise_file_limit, tune
+from ..server.sockets import Binding, Listener, address_text, error_text, raise_file_limit, tune
 from ..server.systemd import Notifier
+from ..server.tls.certificates import new_context
 from ..server.unix_socket import UnixSocket
-from ..text import Address
+from ..text import Address, InputError
+from ..text.hosts import is_loopback
 
 if TYPE_CHECKING:
     from prometheus_client.core import Metric
@@ -30,12 +35,45 @@ TELL_S = 5.0  # without a master, between two lines about the reasons
 _LOOK_S = 0.05
 
 
+class DoorTls:
+    """The proxy's side of the handshakes with its clients."""
+
+    def __init__(self, certificate: Path, key: Path | None) -> None:
+        """Read the files. Raises InputError."""
+        self._certificate, self._key = certificate, key
+        self._plain = self._asking = self._read(None)
+        self._trusted: ssl.SSLContext | None = None  # what `Trust.context` was when `_asking` was made
+
+    def context(self, trust: Trust | None) -> ssl.SSLContext:
+        """Return the context. With `trust` it asks for a certificate of that CA, as it is now. Raises InputError."""
+        if trust is None:
+            return self._plain
+        if (trusted := trust.context) is not self._trusted:
+            self._asking, self._trusted = self._read(trust.ca), trusted
+        return self._asking
+
+    def _read(self, ca: Path | None) -> ssl.SSLContext:
+        context = new_context(ssl.PROTOCOL_TLS_SERVER, ssl.CERT_NONE if ca is None else ssl.CERT_OPTIONAL)
+        file = self._key if self._key and self._certificate.is_file() else self._certificate
+        try:
+            context.load_cert_chain(self._certificate, self._key, password="")
+            if ca is not None:
+                context.load_verify_locations(file := ca)
+        except ssl.SSLError:
+            expected = "a CA" if file is ca else "a certificate and its key without a password"
+            raise InputError(f"{ca if file is ca else self._certificate}: expected {expected}, in PEM") from None
+        except OSError as error:
+            raise InputError(f"{file}: {error.strerror}") from None
+        return context
+
+
 class Doors(NamedTuple):
     """Where the clients of a proxy connect."""
 
-    address: Address | None
+    binding: Binding | None
     path: str | None = None  # of a Unix socket
-    tls: ssl.SSLContext | None = None  # for `address`
+    tls: DoorTls | None = None  # for `binding`
+    insecure: bool = False  # clients on other machines count as local ones
 
 
 class Refused(Exception):
@@ -48,12 +86,13 @@ class ProxyServer:
     def __init__(self, addresses: Sequence[Address], login: Login, options: Options) -> None:
         self._loop, self._runtime = asyncio.get_running_loop(), AsyncioRuntime("")
         self._addresses, self._login, self._log = addresses, login, self._runtime.log
+        self._anonymous = login.trust and Trust(login.trust.ca)  # it shows no certificate
         self._tasks: set[asyncio.Task[None]] = set()
         self.proxy = Proxy(
             self._runtime,
             addresses,
             options,
-            connect=lambda address, end: self._spawn(self._connect(address, end)),
+            connect=partial(self._dial, login.trust),
             on_touch=lambda: self._loop.call_soon(self._edge.flush),
             login=self._greeting,
         )
@@ -79,22 +118,22 @@ class ProxyServer:
 
     def _listen(self, doors: Doors, stack: ExitStack) -> None:
         clients_max = raise_file_limit(2 * CLIENTS_MAX, warns=False) // 2
-        places: list[tuple[Address | socket.socket, ssl.SSLContext | None]] = []
-        if doors.address is not None:
-            places.append((doors.address, doors.tls))
+        places: dict[Binding | socket.socket, list[str]] = {}  # with their names
+        if doors.binding is not None:
+            places[doors.binding] = [address_text(place) for _, place in doors.binding.endpoints()]
         if doors.path is not None:
             stack.callback((unix := UnixSocket(doors.path, 0o660)).remove)
-            places.append((unix.sock, None))
-        for place, tls in places:
+            places[unix.sock] = [doors.path]
+        for place in places:
             listener = Listener(
                 self._loop,
                 place,
-                lambda sock, _, tls=tls: self._accept(sock, tls),  # type: ignore[misc]
+                partial(self._accept, doors),
                 has_room=lambda: len(self.proxy.clients) + len(self._tasks) < clients_max,
             )
             stack.callback(listener.close)
             listener.start()
-        self._log.info("listening", on=" ".join(str(door) for door in (doors.address, doors.path) if door))
+        self._log.info("listening", on=" ".join(chain(*places.values())))
 
     async def _watch(self, stop: asyncio.Event, notifier: Notifier) -> None:
         master, told_at, has_warned = self.proxy.master, self._loop.time(), False
@@ -125,41 +164,50 @@ class ProxyServer:
         self._tasks.add(task := self._loop.create_task(work))
         task.add_done_callback(self._tasks.discard)
 
-    def _accept(self, sock: socket.socket, tls: ssl.SSLContext | None) -> None:
+    def _accept(self, doors: Doors, sock: socket.socket, address: tuple) -> None:
         if sock.family != socket.AF_UNIX:
             tune(sock)
-        if tls is None:
-            self._edge.add(sock, self.proxy.accept())
-        else:
-            self._spawn(self._welcome(tls.wrap_socket(sock, server_side=True, do_handshake_on_connect=False)))
+        if sock.family == socket.AF_UNIX or doors.tls is None:
+            return self._edge.add(sock, self.proxy.accept())
+        is_remote, trust = not doors.insecure and not is_loopback(address[0]), self._login.trust
+        try:
+            context = doors.tls.context(trust if is_remote and trust and trust.certificate else None)
+        except InputError as error:
+            raise OSError(str(error)) from None
+        self._spawn(self._welcome(context.wrap_socket(sock, server_side=True, do_handshake_on_connect=False), is_remote))
 
-    async def _welcome(self, sock: ssl.SSLSocket) -> None:
+    async def _welcome(self, sock: ssl.SSLSocket, is_remote: bool) -> None:
         try:
             await asyncio.wait_for(self._shake(sock), CONNECT_S)
+            # The proxy's certificate stands only for a client's own. Without one, the cell decides whether it needs it.
+            trust = self._login.trust if sock.getpeercert() else self._anonymous
         except OSError:
             sock.close()
         else:
-            self._edge.add(sock, self.proxy.accept())
+            self._edge.add(sock, self.proxy.accept(partial(self._dial, trust) if is_remote else None))
 
-    async def _connect(self, address: Address, end: End) -> None:
+    def _dial(self, trust: Trust | None, address: Address, end: End) -> None:
+        self._spawn(self._connect(trust, address, end))
+
+    async def _connect(self, trust: Trust | None, address: Address, end: End) -> None:
         try:
             async with asyncio.timeout(CONNECT_S):
                 *others, last = await self._loop.getaddrinfo(*address, type=socket.SOCK_STREAM)
                 for found in others:
                     with suppress(OSError):
-                        return self._edge.add(await self._open(address, found[0], found[4]), end)
-                return self._edge.add(await self._open(address, last[0], last[4]), end)
+                        return self._edge.add(await self._open(trust, address, found[0], found[4]), end)
+                return self._edge.add(await self._open(trust, address, last[0], last[4]), end)
         except OSError as error:
             end.reason = error_text(error) or "it does not answer"
             end.abort()
 
-    async def _open(self, address: Address, family: int, place: Any) -> socket.socket:
+    async def _open(self, trust: Trust | None, address: Address, family: int, place: Any) -> socket.socket:
         with ExitStack() as undo:
             sock = undo.enter_context(socket.socket(family))
             sock.setblocking(False)
             tune(sock)
             await self._loop.sock_connect(sock, place)
-            if (trust := self._login.trust) is not None:
+            if trust is not None:
                 secured = trust.context.wrap_socket(sock, server_hostname=address.host, do_handshake_on_connect=False)
                 await self._shake(sock := undo.enter_context(secured))
             undo.pop_all()

@@ -57,6 +57,8 @@ class Moving(Link):
     def __init__(self, shared: Shared) -> None:
         super().__init__(shared.relay)
         self.shared, self.state = shared, State()
+        self.dial = shared.dial
+        self.is_remote = False  # the client is on another machine, which the cell can't see
         self.pool = shared.pools.setdefault(self.state.user, [])
         self.changed = Event()
         self.is_over = False  # it has no more requests
@@ -120,7 +122,7 @@ class Moving(Link):
             if not await master.is_there.wait(self._patience_s()) or master.silent_s() > self.shared.wait_s:
                 raise Outage(NO_MASTER)
             assert master.address is not None
-            self.attach(server := self.shared.dial(master.address, None))
+            self.attach(server := self.dial(master.address, None))
             await self.until(lambda server=server: server.is_connected or server.has_ended)  # type: ignore[misc]
             if (reply := await self._greet()) is None or is_transient(reply):
                 await self.pause(reply or NO_MASTER)
@@ -134,9 +136,12 @@ class Moving(Link):
     async def _greet(self) -> bytes | None:
         # Returns the first error, or else any reply.
         requests, reply = self.state.greeting(), b"+OK\r\n" if self.is_ready() else None
-        if self._has_connected:  # a refusal of the connection, as by `maxclients`, must not pass for an outcome
+        if self._has_connected or self.is_remote:  # a refusal, as by `maxclients`, must not pass for an outcome
             self.send([b"HELLO", b"FPL"])
-            if (first := await self.reply()) is None or first[:1] == b"-" and not first.startswith(b"-NOAUTH"):
+            first = await self.reply()
+            if self.is_remote:
+                self._guard(first)
+            if first is None or first[:1] == b"-" and not first.startswith(b"-NOAUTH"):
                 return None
         if self.state.is_subscriber():
             if not self.position:
@@ -155,6 +160,17 @@ class Moving(Link):
         if self._has_connected:
             self.invalidate()
         return reply
+
+    def _guard(self, first: bytes | None) -> None:
+        # Takes the first reply on a connection without a login. Each is asked, since the cell's users may change.
+        if first is not None and first[:1] != b"-":
+            reason = "the cell has no password, so the proxy serves no other machine without --insecure"
+        elif first is None and self.server is not None and "certificate required" in self.server.reason:
+            reason = "the cell demands a certificate of each client"
+        else:
+            return
+        self.client.write(f"-DENIED {reason}\r\n".encode())
+        raise Gone(reason)
 
     # --- trouble
     def _patience_s(self) -> float:

@@ -8,10 +8,12 @@ settling.
 """
 
 from collections.abc import Callable, Sequence
+from functools import partial
 from typing import NamedTuple
 
 from ..host.runtime import Runtime
 from ..spec.limits import LARGE_VALUE_BYTES_MAX
+from ..spec.rights import STRANGER_US
 from ..text import Address
 from ._relay import End, Relay
 from .conversation import Conversation
@@ -25,6 +27,9 @@ TICK_S = 0.25
 IDLE_TICKS = 720
 UNSURE_S = 2.0  # without a word from the master, after which the caches of clients are emptied
 COPIES = 3  # of a request in the buffers
+
+Connect = Callable[[Address, End], None]
+"""Begins to connect, and later calls `connected` or `abort` of the end."""
 
 
 class Options(NamedTuple):
@@ -44,24 +49,28 @@ class Proxy:
         addresses: Sequence[Address],
         options: Options,
         *,
-        connect: Callable[[Address, End], None],
+        connect: Connect,
         on_touch: Callable[[], object],
         login: Callable[[], list[Words]] = list,
     ) -> None:
-        """`connect` later calls `connected` or `abort` of the end. `login` returns the requests of the proxy's own."""
-        self._runtime, self._connect = runtime, connect
+        """`login` returns the requests of the proxy's own."""
+        self._runtime, dial = runtime, partial(self._dial, connect)
         value_bytes_max = min(LARGE_VALUE_BYTES_MAX, options.memory_bytes // (COPIES + 1))
         self.relay = Relay(options.memory_bytes, value_bytes_max, on_touch, self._evict)
         self.clients: dict[Conversation, None] = {}
-        self.master = Master(runtime, self._dial, addresses, login, self._move)
+        self._strangers: dict[Conversation, float] = {}  # remote clients without a login, and the seconds left for it
+        self.master = Master(runtime, dial, addresses, login, self._move)
         token = b"%x" % runtime.random_id()
-        self.shared = Shared(runtime, self.relay, self._dial, self.master, options.wait_s, options.breaks_max, token)
+        self.shared = Shared(runtime, self.relay, dial, self.master, options.wait_s, options.breaks_max, token)
         self._is_evicting = False
         self._timer = runtime.call_later(TICK_S, self._tick)
 
-    def accept(self) -> End:
-        """Return the end of a new client."""
+    def accept(self, remote: Connect | None = None) -> End:
+        """Return the end of a new client. One on another machine must log in, and `remote` connects it to the cell."""
         self.clients[client := Conversation(self.shared, lambda client: self.clients.pop(client, None))] = None
+        if remote is not None:
+            client.dial, client.is_remote = partial(self._dial, remote), True
+            self._strangers[client] = STRANGER_US / 1e6
         return client.client
 
     def stop(self) -> None:
@@ -76,8 +85,8 @@ class Proxy:
         for client in [*self.clients]:
             client.end(at_once=True)
 
-    def _dial(self, address: Address, on_change: Callable[[], None] | None) -> End:
-        self._connect(address, end := End(self.relay, on_change))
+    def _dial(self, connect: Connect, address: Address, on_change: Callable[[], None] | None) -> End:
+        connect(address, end := End(self.relay, on_change))
         return end
 
     def _move(self) -> None:
@@ -92,12 +101,23 @@ class Proxy:
         for pool in self.shared.pools.values():
             while pool and pool[0].used_at + IDLE_TICKS < self.relay.ticks:
                 del pool[0]
+        self._end_strangers()
         silent_s = self.master.silent_s()
         for client in [*self.clients] if silent_s > min(UNSURE_S, self.shared.wait_s) else ():
             if client.server is not None and silent_s > self.shared.wait_s:
                 client.server.abort()
             elif not client.is_congested():
                 client.invalidate()
+
+    def _end_strangers(self) -> None:
+        passed_s = TICK_S * (self.master.silent_s() < UNSURE_S)  # nobody can log in without a master
+        for client, left_s in [*self._strangers.items()]:
+            if client.is_over or client.state.has_login():
+                del self._strangers[client]
+            elif left_s <= 0:
+                client.end("it has not logged in", at_once=True)
+            else:
+                self._strangers[client] = left_s - passed_s
 
     def _evict(self) -> None:
         if self._is_evicting:

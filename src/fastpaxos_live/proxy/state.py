@@ -57,6 +57,9 @@ class State:
         elif word in UNSUBSCRIBING:
             self.names[UNSUBSCRIBING.index(word)].pop(name, None)
 
+    def has_login(self) -> bool:
+        return bool(self._login)
+
     def is_subscriber(self) -> bool:
         return any(self.names)
 

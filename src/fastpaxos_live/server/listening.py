@@ -57,9 +57,14 @@ def _endpoints(cell: CellConfig, me: ReplicaConfig, role: str) -> list[Endpoint]
         ]  # fmt: skip
     else:
         endpoints = _automatic(cell, me, role)
+    return endpoints if cell.may_be_public else on_loopback(endpoints, UNPROTECTED)
+
+
+def on_loopback(endpoints: list[Endpoint], danger: str) -> list[Endpoint]:
+    """Return the endpoints of a listener that other machines must not reach. Raises PermissionError if they could."""
     for _, place in endpoints:
-        if not cell.may_be_public and not is_loopback(place[0]):
-            raise OSError(errno.EACCES, f"can't listen on {address_text(place)}: it {UNPROTECTED}")
+        if not is_loopback(place[0]):
+            raise PermissionError(errno.EACCES, f"can't listen on {address_text(place)}: it {danger}")
     return endpoints
 
 

@@ -158,13 +158,7 @@ class Certificates:
     def _context(
         self, side: Any, certificate: Path, key: Path, verifies: bool = True, setting: str = SETTING
     ) -> ssl.SSLContext:
-        context = ssl.SSLContext(side)
-        context.minimum_version = ssl.TLSVersion.TLSv1_2
-        context.options |= ssl.OP_NO_RENEGOTIATION | ssl.OP_NO_TICKET
-        context.check_hostname = False
-        context.verify_mode = ssl.CERT_REQUIRED if verifies else ssl.CERT_NONE
-        if side == ssl.PROTOCOL_TLS_SERVER:
-            context.num_tickets = 0
+        context = new_context(side, ssl.CERT_REQUIRED if verifies else ssl.CERT_NONE)
         files: object = self._directory / CA
         try:
             context.load_verify_locations(self._directory / CA)
@@ -173,6 +167,18 @@ class Certificates:
         except OSError as error:
             raise InputError(f"{setting}: {files}: {tls_reason(error)}") from None
         return context
+
+
+def new_context(side: Any, verify_mode: ssl.VerifyMode) -> ssl.SSLContext:
+    """Return a context without files, for a replica or a proxy."""
+    context = ssl.SSLContext(side)
+    context.minimum_version = ssl.TLSVersion.TLSv1_2
+    context.options |= ssl.OP_NO_RENEGOTIATION | ssl.OP_NO_TICKET
+    context.check_hostname = False
+    context.verify_mode = verify_mode
+    if side == ssl.PROTOCOL_TLS_SERVER:
+        context.num_tickets = 0
+    return context
 
 
 def certificates_of(cell: CellConfig, name: str) -> Certificates | None:
