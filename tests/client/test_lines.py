@@ -153,21 +153,22 @@ def test_cancelled_tasks_leave_the_replies_of_the_others_alone(cell):
             await asyncio.wait(tasks)
             assert all(one.cancelled() or one.result() is None for one in tasks)
             assert sum(one.cancelled() for one in tasks) == 60
-            assert client._places[asyncio.get_running_loop()]._free == 10 >= len(client._seed.sessions)
+            assert not client._places[asyncio.get_running_loop()].holders and len(client._seed.sessions) <= 10
 
     asyncio.run(main())
 
 
 def test_a_task_that_is_cancelled_as_its_turn_comes_passes_it_on():
     async def main():
-        places = AsyncPlaces(1, WAIT_S)
-        assert places.take() and not places.take()
-        first, second = asyncio.create_task(places.wait()), asyncio.create_task(places.wait())
+        client = AsyncClient("h:1", max_connections=1)
+        places = client._places_of(asyncio.get_running_loop(), AsyncPlaces)
+        assert places.take("holder") and not places.take("other")
+        first, second = (asyncio.create_task(client.run_in_turn(one for one in ())) for _ in range(2))
         await asyncio.sleep(0)
-        places.release()
+        places.release("holder")
         first.cancel()
         await second
-        assert not places.take()
+        assert first.cancelled() and not places.holders
 
     asyncio.run(main())
 

@@ -147,33 +147,41 @@ class Client(Following, redis.Redis):
         return self.run_in_turn(self._seed.asked(args, options))
 
     def execute_plain(self, args: Args, options: dict[str, Any], plan: Plan) -> Any:
-        seed, pid, now = self._seed, os.getpid(), time.monotonic()
+        seed, pid, now, me = self._seed, os.getpid(), time.monotonic(), object()
         places = self._places.get(pid) or self._places_of(pid, Places)
-        places.acquire()
         try:
-            if not (first := seed.begin(args, plan, time.monotonic(), pid)):
-                return run(seed.plainly(args, options, plan, now + seed.retry_s))
             try:
-                reply = first.replica.ask(first.args, args[0], options, plan, first.extra_s)
-            except redis.RedisError as error:
-                failure = [error]
-            except BaseException:
-                first.end()
-                raise
-            else:
-                first.end()
-                return reply
-            return run(seed.plainly(args, options, plan, now + seed.retry_s, first), failure)
-        finally:
-            places.release()
+                places.acquire(me)
+                if not (first := seed.begin(args, plan, time.monotonic(), pid)):
+                    return run(seed.plainly(args, options, plan, now + seed.retry_s))
+                try:
+                    reply = first.replica.ask(first.args, args[0], options, plan, first.extra_s)
+                except redis.RedisError as error:
+                    failure = [error]
+                except BaseException:
+                    first.end()
+                    raise
+                else:
+                    first.end()
+                    return reply
+                return run(seed.plainly(args, options, plan, now + seed.retry_s, first), failure)
+            finally:
+                places.release(me)
+        except BaseException:  # a signal's handler may have raised within `release`
+            places.release(me)
+            raise
 
     def run_in_turn(self, steps: Steps[Any]) -> Any:
-        places = self._places_of(os.getpid(), Places)
-        places.acquire()
+        places, me = self._places_of(os.getpid(), Places), object()
         try:
-            return run(steps)
-        finally:
-            places.release()
+            try:
+                places.acquire(me)
+                return run(steps)
+            finally:
+                places.release(me)
+        except BaseException:
+            places.release(me)
+            raise
 
     def watch(self, pattern: str | bytes = "*", *, cursor: str | bytes | None = None) -> Watch:  # type: ignore[override]
         """Return the changes of the keys that match, from this call on, or after `cursor`."""
@@ -215,35 +223,43 @@ class AsyncClient(Following, redis.asyncio.Redis):  # type: ignore[misc]  # redi
         return await self.run_in_turn(self._seed.asked(args, options))
 
     async def execute_plain(self, args: Args, options: dict[str, Any], plan: Plan) -> Any:
-        seed, loop, now = self._seed, asyncio.get_running_loop(), time.monotonic()
+        seed, loop, now, me = self._seed, asyncio.get_running_loop(), time.monotonic(), object()
         places = self._places.get(loop) or self._places_of(loop, AsyncPlaces)
-        if not places.take():
-            await places.wait()
         try:
-            if not (first := seed.begin(args, plan, time.monotonic(), os.getpid())):
-                return await run_async(seed.plainly(args, options, plan, now + seed.retry_s))
             try:
-                reply = await first.replica.ask(first.args, args[0], options, plan, first.extra_s)
-            except redis.RedisError as error:
-                failure = [error]
-            except BaseException:
-                first.end()
-                raise
-            else:
-                first.end()
-                return reply
-            return await run_async(seed.plainly(args, options, plan, now + seed.retry_s, first), failure)
-        finally:
-            places.release()
+                if not places.take(me):
+                    await places.wait(me)
+                if not (first := seed.begin(args, plan, time.monotonic(), os.getpid())):
+                    return await run_async(seed.plainly(args, options, plan, now + seed.retry_s))
+                try:
+                    reply = await first.replica.ask(first.args, args[0], options, plan, first.extra_s)
+                except redis.RedisError as error:
+                    failure = [error]
+                except BaseException:
+                    first.end()
+                    raise
+                else:
+                    first.end()
+                    return reply
+                return await run_async(seed.plainly(args, options, plan, now + seed.retry_s, first), failure)
+            finally:
+                places.release(me)
+        except BaseException:
+            places.release(me)
+            raise
 
     async def run_in_turn(self, steps: Steps[Any]) -> Any:
-        places = self._places_of(asyncio.get_running_loop(), AsyncPlaces)
-        if not places.take():
-            await places.wait()
+        places, me = self._places_of(asyncio.get_running_loop(), AsyncPlaces), object()
         try:
-            return await run_async(steps)
-        finally:
-            places.release()
+            try:
+                if not places.take(me):
+                    await places.wait(me)
+                return await run_async(steps)
+            finally:
+                places.release(me)
+        except BaseException:
+            places.release(me)
+            raise
 
     async def watch(  # type: ignore[override]
         self, pattern: str | bytes = "*", *, cursor: str | bytes | None = None

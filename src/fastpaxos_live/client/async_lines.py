@@ -1,21 +1,25 @@
 """The lines of asyncio. They take requests without waiting for earlier replies, so that tasks can share one.
 
 redis-py makes each connection and logs it in, and a line then takes over its transport. Nothing here repeats a request.
+Only their order matches replies to requests, so a line closes if a signal's handler raises while it sends or receives.
 """
 
 import asyncio
 import time
 from collections import deque
+from secrets import token_bytes
 from typing import Any
 from weakref import WeakSet
 
 import redis
 
+from .connections import COMMAND_NAME
 from .lines import CLOSED, INCOMPLETE, address_in, reader_for
 from .plans import Plan
 
 SHARED_BYTES_MAX = 16 << 10  # of a request on a shared line
-_COMMAND_NAME = ("",) if redis.VERSION < (5, 3) else ()  # earlier pools need one, and later ones warn of it
+_ROOM_BYTES = 64 << 10
+_EMPTY = b"\xfe" + token_bytes(15)  # at the head of a line's room while that has nothing unparsed
 
 
 class AsyncLines:
@@ -24,29 +28,25 @@ class AsyncLines:
     def __init__(self, pool: Any) -> None:
         self._pool = pool
         self._shared: dict[Plan, AsyncLine] = {}  # reads have their own, or they would wait for the writes before them
-        self._idle: list[AsyncLine] = []  # each for one request at a time
+        self._idle: dict[AsyncLine, None] = {}  # each for one request at a time. They enter and leave by themselves
         self._all: WeakSet[AsyncLine] = WeakSet()
 
     def take(self, plan: Plan, size: int) -> AsyncLine:
-        """Return the line for a request of that many bytes. Give it back afterwards."""
+        """Return the line for a request of that many bytes, which must be sent at once."""
         if plan.is_shared and size <= SHARED_BYTES_MAX:
             line = self._shared.get(plan)
             if line is None or not line.is_fit():
                 line = self._shared[plan] = self._new(is_shared=True)
-            if len(line.waiting) < self._pool.max_connections:  # cancelled requests hold no place, but fill a line
+            if len(line.waiting) < self._pool.requests_max:  # cancelled requests hold no place, but fill a line
                 return line
         while self._idle:
-            if (line := self._idle.pop()).is_fit():
+            if (line := next(reversed(self._idle))).is_fit():
                 return line
+            line.close()
         return self._new(is_shared=False)
 
-    def give_back(self, line: AsyncLine) -> None:
-        """End a request that has got its reply, or an error."""
-        if not line.is_shared:
-            self._idle.append(line)
-
     def _new(self, is_shared: bool) -> AsyncLine:
-        self._all.add(line := AsyncLine(self._pool, is_shared))
+        self._all.add(line := AsyncLine(self._pool, {} if is_shared else self._idle))
         return line
 
     def close(self) -> None:
@@ -55,20 +55,21 @@ class AsyncLines:
             line.close()
 
 
-class AsyncLine(asyncio.Protocol):
+class AsyncLine(asyncio.BufferedProtocol):
     """One connection. The requests of one turn of the loop leave in one write.
 
     It fails, with all its requests, when it has received nothing for `socket_timeout` while one of them waits.
     """
 
-    def __init__(self, pool: Any, is_shared: bool) -> None:
-        self.is_shared = is_shared
+    def __init__(self, pool: Any, idle: dict[AsyncLine, None]) -> None:
+        self._idle = idle  # it is in there while it is open, and no request waits
         self.waiting: deque[asyncio.Future[Any]] = deque()  # each gets a reply or an error as its result
         self._loop = asyncio.get_running_loop()
         self._changes = pool.state.changes  # of its database, user and the like
         self._pool, given = pool, pool.connection_kwargs
         self._timeout_s, self._extra_s = given["socket_timeout"], 0.0
         self._reader = reader_for(given)
+        self._room = bytearray(_EMPTY.ljust(_ROOM_BYTES))
         self._unsent: list[bytes] = []
         self._opening: asyncio.Task[None] | None = None
         self._transport: Any = None
@@ -85,21 +86,26 @@ class AsyncLine(asyncio.Protocol):
 
     def send(self, packed: bytes, extra_s: float) -> asyncio.Future[Any]:
         """Send a request in this turn of the loop, or once there is a connection."""
-        self.waiting.append(reply := self._loop.create_future())
-        self._unsent.append(packed)
-        self._extra_s = extra_s
-        if self._transport is None:
-            if self._opening is None:
-                self._opening = self._loop.create_task(self._open())
-                self._opening.add_done_callback(self._opened)
-        elif len(self.waiting) == 1:
-            self._flush()
-        elif len(self._unsent) == 1:
-            self._loop.call_soon(self._flush)
+        try:
+            self._idle.pop(self, None)
+            self.waiting.append(reply := self._loop.create_future())
+            self._unsent.append(packed)
+            self._extra_s = extra_s
+            if self._transport is None:
+                if self._opening is None:
+                    self._opening = self._loop.create_task(self._open())
+                    self._opening.add_done_callback(self._opened)
+            elif len(self.waiting) == 1:
+                self._flush()
+            elif len(self._unsent) == 1:
+                self._loop.call_soon(self._flush)
+        except BaseException:
+            self.close()
+            raise
         return reply
 
     async def _open(self) -> None:
-        connection = await self._pool.get_connection(*_COMMAND_NAME)
+        connection = await self._pool.get_connection(*COMMAND_NAME)
         self._writer = connection._writer  # it closes its transport when it is dropped
         connection._reader = connection._writer = None
         self._transport = self._writer.transport
@@ -116,7 +122,7 @@ class AsyncLine(asyncio.Protocol):
         if opening.cancelled():
             self.close()
         elif error := opening.exception():
-            self.close(error)
+            self.close(error if isinstance(error, Exception) else None)  # a KeyboardInterrupt has left the loop already
 
     def _flush(self) -> None:
         if not self.waiting:  # it was closed
@@ -125,9 +131,13 @@ class AsyncLine(asyncio.Protocol):
             self._progress_at = time.monotonic()
         if self._timer is None and self._timeout_s:
             self._timer = self._loop.call_later(self._timeout_s, self._check)
-        data, self._unsent = b"".join(self._unsent), []
-        if not self._transport.is_closing():  # or `connection_lost` is due, and uvloop would raise
-            self._transport.write(data)
+        try:
+            data, self._unsent = b"".join(self._unsent), []
+            if not self._transport.is_closing():  # or `connection_lost` is due, and uvloop would raise
+                self._transport.write(data)
+        except BaseException:
+            self.close()
+            raise
 
     def _check(self) -> None:
         self._timer = None
@@ -141,10 +151,23 @@ class AsyncLine(asyncio.Protocol):
     def resume_writing(self) -> None:
         self._progress_at = time.monotonic()
 
-    def data_received(self, data: bytes) -> None:
-        self._progress_at = time.monotonic()
+    def get_buffer(self, sizehint: int) -> bytearray:
+        if not self._room.startswith(_EMPTY):  # an exception has come between the transport's read and `buffer_updated`
+            self.close()
+        return self._room
+
+    def buffer_updated(self, nbytes: int) -> None:
+        try:
+            self._progress_at = time.monotonic()
+            self._reader.feed(self._room, 0, nbytes)  # type: ignore[arg-type]  # it takes any buffer
+            self._room[: len(_EMPTY)] = _EMPTY
+            self._answer()
+        except BaseException:
+            self.close()
+            raise
+
+    def _answer(self) -> None:
         reader, waiting = self._reader, self.waiting
-        reader.feed(data)
         while waiting:
             try:
                 reply = reader.gets()
@@ -154,14 +177,17 @@ class AsyncLine(asyncio.Protocol):
                 reply = redis.InvalidResponse(str(error))
             if reply is INCOMPLETE:
                 return
-            if not (future := waiting.popleft()).done():
-                future.set_result(reply)
+            if not waiting[0].done():
+                waiting[0].set_result(reply)
+            waiting.popleft()
             if isinstance(reply, redis.RedisError):
                 if isinstance(reply, redis.InvalidResponse):
                     return self.close()
                 self._is_retired |= isinstance(reply, redis.ConnectionError)  # such as NOAUTH: log in anew
         if self._is_retired or reader.has_data():  # data that nobody has asked for
             self.close()
+        else:
+            self._idle[self] = None
 
     def eof_received(self) -> None:
         self.connection_lost(None)
@@ -178,15 +204,17 @@ class AsyncLine(asyncio.Protocol):
     def close(self, error: BaseException | None = None) -> None:
         """Close the line now. Each request that waits gets a copy of the error."""
         self._is_retired = True
-        while self.waiting:
-            if not (reply := self.waiting.popleft()).done():
-                reply.set_result(_copy(error) if error else redis.ConnectionError("Connection closed by client."))
-        if self._timer:
-            self._timer.cancel()
-        if self._transport:
+        if self._transport:  # first, so that no reply comes for the wrong request
             self._transport.abort()
         elif self._opening:
             self._opening.cancel()
+        self._idle.pop(self, None)
+        for reply in self.waiting:
+            if not reply.done():
+                reply.set_result(_copy(error) if error else redis.ConnectionError("Connection closed by client."))
+        self.waiting.clear()
+        if self._timer:
+            self._timer.cancel()
 
 
 def _copy(error: BaseException) -> BaseException:

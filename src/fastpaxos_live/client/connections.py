@@ -1,12 +1,18 @@
-"""A client's connections: how they begin, and how all of them follow a command such as SELECT or AUTH."""
+"""A client's connections: how they begin, and how all of them follow a command such as SELECT or AUTH.
+
+A signal's handler may raise at any step, also within redis-py. So no clean-up has to run for a pool to stay sound: it
+closes each connection that comes back in the middle of its greeting or of an `exchange`, and it does not keep or count
+one that never comes back.
+"""
 
 import asyncio
 import socket
-from collections.abc import Iterable, Iterator, Sequence
-from contextlib import contextmanager, suppress
+from collections.abc import Callable, Iterable, Iterator, Sequence
+from contextlib import contextmanager, nullcontext, suppress
 from inspect import isawaitable
 from ipaddress import ip_address
-from typing import Any
+from typing import TYPE_CHECKING, Any
+from weakref import WeakSet
 
 import redis
 import redis.asyncio
@@ -21,6 +27,9 @@ OF_STATE = {
     "client no-touch",
 }  # fmt: skip
 UNASKED = frozenset({"-readwrite", "-cluster|nodes"})  # the hints for a user whose rights are not known yet
+COMMAND_NAME = ("",) if redis.VERSION < (5, 3) else ()  # earlier pools need one, and later ones warn of it
+_UNLIMITED = 1 << 31
+_ANSWERED = redis.ResponseError, redis.WatchError, redis.DataError  # after these, a connection owes no reply
 
 
 class State:
@@ -45,6 +54,10 @@ class State:
                     self.hints = UNASKED
         if changes is not before:
             self.changes = changes
+
+    def doubt(self) -> None:
+        """Have all connections begin anew, since one may have a change that was not noted."""
+        self.changes = self.changes | {"reset": (*["RESET"],)}  # a new tuple, since `is_reset` compares identities
 
     def is_reset(self, connection: Any) -> bool:
         """Return whether a connection must begin anew, since it is from before a RESET."""
@@ -94,6 +107,7 @@ class State:
             connection.send_command("READWRITE")
             with suppress(redis.ResponseError):  # if it is denied or the cell is "standalone", the replica forwards
                 connection.read_response()
+        connection.greeted = _channel_of(connection)
 
     async def connect_async(self, connection: Any, redirects: bool) -> None:
         """Do the same as `connect`."""
@@ -106,6 +120,7 @@ class State:
             await connection.send_command("READWRITE")
             with suppress(redis.ResponseError):
                 await connection.read_response()
+        connection.greeted = _channel_of(connection)
 
     def catch_up(self, connection: Any) -> None:
         """Send a connection the changes that it lacks."""
@@ -122,6 +137,18 @@ class State:
                 await connection.read_response()
 
 
+@contextmanager
+def if_interrupted(repair: Callable[[], object]) -> Iterator[None]:
+    """Call a function if the block raises anything but an error of redis-py."""
+    try:
+        yield
+    except redis.RedisError:
+        raise
+    except BaseException:
+        repair()
+        raise
+
+
 def is_unsent(error: BaseException) -> bool:
     """Return whether an attempt has failed before it had a connection."""
     return "is_unsent" in vars(error)
@@ -136,10 +163,110 @@ def _uncached(connection: Any) -> Any:
     return getattr(connection, "_conn", connection)  # client-side caching wraps it
 
 
-class Pool(redis.ConnectionPool):
+def _channel_of(connection: Any) -> object:
+    return getattr(connection, "_sock", None) or getattr(connection, "_writer", None)
+
+
+def is_owing(connection: Any) -> bool:
+    """Return whether replies may still come for an `exchange` that has ended."""
+    return getattr(connection, "is_owing", False)
+
+
+@contextmanager
+def exchange(connection: Any) -> Iterator[None]:
+    """Enclose requests and the reading of all their replies. Raises redis.ConnectionError after an interrupted one."""
+    if is_owing(connection):
+        raise redis.ConnectionError("An earlier request on this connection was interrupted")
+    connection.is_owing = True
+    try:
+        yield
+    except _ANSWERED:
+        connection.is_owing = False
+        raise
+    connection.is_owing = False
+
+
+class Exchanging:
+    """Before redis-py's client or pipeline among the bases: each of its ways to send a request is an `exchange`."""
+
+    if not TYPE_CHECKING:
+
+        def _send_command_parse_response(self, connection: Any, /, *args: Any, **options: Any) -> Any:
+            with exchange(connection):
+                return super()._send_command_parse_response(connection, *args, **options)
+
+        def _execute_transaction(self, connection: Any, *args: Any) -> Any:
+            with exchange(connection):
+                return super()._execute_transaction(connection, *args)
+
+        def _execute_pipeline(self, connection: Any, *args: Any) -> Any:
+            with exchange(connection):
+                return super()._execute_pipeline(connection, *args)
+
+
+class AsyncExchanging:
+    """The same as `Exchanging` for asyncio."""
+
+    if not TYPE_CHECKING:
+
+        async def _send_command_parse_response(self, connection: Any, /, *args: Any, **options: Any) -> Any:
+            with exchange(connection):
+                return await super()._send_command_parse_response(connection, *args, **options)
+
+        async def _execute_transaction(self, connection: Any, *args: Any) -> Any:
+            with exchange(connection):
+                return await super()._execute_transaction(connection, *args)
+
+        async def _execute_pipeline(self, connection: Any, *args: Any) -> Any:
+            with exchange(connection):
+                return await super()._execute_pipeline(connection, *args)
+
+
+class _Lending:
+    """What both pools do."""
+
+    connection_kwargs: Any
+    max_connections: int
+
+    def adopt(self, state: State, is_limited: bool) -> None:
+        """Complete a pool that redis-py has made. One that only requests use needs no limit beside their places."""
+        self.state, self.requests_max = state, self.max_connections
+        self.max_connections = self.max_connections if is_limited else _UNLIMITED
+        self._in_use_connections: Any = WeakSet()
+
+    def forget_loans(self) -> None:
+        """Stop counting the connections in use, since a traceback may keep a lost one. The others end when released."""
+        self._in_use_connections.clear()
+
+    def _is_sound(self, connection: Any) -> bool:
+        inner = _uncached(connection)
+        is_greeted = _channel_of(inner) in (None, getattr(inner, "greeted", None))
+        return is_greeted and not is_owing(connection) and connection in self._in_use_connections
+
+    def _renew(self, connection: Any) -> None:
+        # Takes one that was closed since it was not sound.
+        connection.is_owing, _uncached(connection).socket_timeout = False, self.connection_kwargs["socket_timeout"]
+
+
+class Pool(_Lending, redis.ConnectionPool):
     """The connections to one replica, each of which has the client's state when it is taken."""
 
-    state: State
+    def reset(self) -> None:
+        """Forget all connections, as after a fork."""
+        super().reset()
+        self._in_use_connections = WeakSet()
+
+    def make_connection(self) -> Any:
+        """Return a new connection, since none is idle."""
+        self._created_connections = len(self._in_use_connections)
+        return super().make_connection()
+
+    def release(self, connection: Any) -> None:
+        """Take a connection back."""
+        if not self._is_sound(connection):
+            connection.disconnect()
+            self._renew(connection)
+        super().release(connection)
 
     def get_connection(self, *args: Any, **options: Any) -> Any:
         """Return a connection that is ready for a request."""
@@ -162,10 +289,21 @@ class Pool(redis.ConnectionPool):
         return connection
 
 
-class AsyncPool(redis.asyncio.ConnectionPool):
+class AsyncPool(_Lending, redis.asyncio.ConnectionPool):
     """The same as `Pool` for asyncio."""
 
-    state: State
+    def adopt(self, state: State, is_limited: bool) -> None:
+        """Do the same as `Pool`."""
+        super().adopt(state, is_limited)
+        self._lock: Any = nullcontext()  # tasks need none here, and an exception within its release would leave it held
+
+    async def release(self, connection: Any) -> None:
+        """Take a connection back."""
+        if not self._is_sound(connection):
+            await connection.disconnect(nowait=True)
+            self._renew(connection)
+        if connection in self._in_use_connections:
+            await super().release(connection)
 
     async def get_connection(self, *args: Any, **options: Any) -> Any:
         """Return a connection that is ready for a request."""

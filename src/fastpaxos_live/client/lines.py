@@ -4,6 +4,7 @@ Nothing here repeats a request. The lines of asyncio are in `async_lines`.
 """
 
 import select
+from collections.abc import Callable, Iterable
 from typing import Any
 
 import hiredis
@@ -24,6 +25,26 @@ def reader_for(given: dict[str, Any]) -> hiredis.Reader:
         errors=given["encoding_errors"],
         notEnoughData=INCOMPLETE,
     )
+
+
+def pack(words: Iterable[Any], encode: Callable[[Any], Any]) -> bytes:
+    """Return a request. Texts become UTF-8, and `encode` converts other types. Raises what that does, UnicodeError."""
+    # hiredis crashes if the `repr` of a number raises, as it does for a huge one or at a signal, and likewise for the
+    # buffer of a subclass of bytes. Some releases ignore the strides of a memoryview.
+    return hiredis.pack_command(tuple([
+        one if (kind := type(one)) is str or kind is bytes else repr(one) if kind is int else b"%b" % encode(one)
+        for one in words]))
+
+
+class Packer:
+    """The `command_packer` of redis-py's connections. Its own gives numbers to hiredis in older releases."""
+
+    def __init__(self, encode: Callable[[Any], Any]) -> None:
+        self._encode = encode
+
+    def pack(self, name: str | bytes, *words: Any) -> list[bytes]:
+        """Return a request, whose name may have several words."""
+        return [pack([*name.split(), *map(self._encode, words)], self._encode)]
 
 
 def address_in(given: dict[str, Any]) -> str:

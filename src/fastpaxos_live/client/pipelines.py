@@ -1,11 +1,10 @@
 """Pipelines: one MultiOp in a session where the cell takes that, and otherwise redis-py's own, sent once."""
 
-from contextlib import suppress
+from contextlib import nullcontext, suppress
 from functools import partial
 from typing import Any
 
 import redis
-import redis.asyncio
 from redis.client import EMPTY_RESPONSE, NEVER_DECODE
 
 from ..multiop import split
@@ -16,9 +15,9 @@ from ..spec.limits import REQUEST_KEYS_MAX
 from ..spec.operations import PARTS_MAX
 from .attempts import Attempt
 from .commands import QuickCommands
-from .connections import OF_STATE
+from .connections import COMMAND_NAME, OF_STATE, exchange, if_interrupted, is_owing
 from .plans import MULTIOP, PLANS, Plan, plan_of_multiop
-from .replica import parsed
+from .replica import AsyncPlainPipeline, PlainPipeline, parsed
 from .requests import NOT_DONE, SCRIPTS, WITNESS, code_of, is_in_doubt, is_read, is_refused, says
 from .routing import Args, Steps
 
@@ -82,6 +81,7 @@ class _Pipelining(QuickCommands):
     connection_pool: Any
     explicit_transaction: bool
     immediate_execute_command: Any
+    reset: Any
     response_callbacks: Any
     scripts: Any
     watching: bool
@@ -110,22 +110,36 @@ class _Pipelining(QuickCommands):
             return (yield from self._seed.asked(args, options))
         if not self.watching:
             return (yield from self._seed.asked(args, {"call": self._calling(self._watch, args)}))
-        reply = yield _called(self._plain.immediate_execute_command, self, *args, **options)
-        self._state.note([words])
+        with if_interrupted(self._state.doubt) if full_name(words) in OF_STATE else nullcontext():
+            reply = yield _called(self._plain.immediate_execute_command, self, *args, **options)
+            self._state.note([words])
         return reply
 
     def _calling(self, steps: Any, *args: Any) -> Any:
         return lambda replica: self._client.run(steps(replica.connection_pool, *args))
 
     def _move(self, pool: Any) -> Steps[None]:
-        # Gives back the connection of an earlier attempt.
+        # Gives back the connection of an earlier attempt, and takes one of this pool.
         queued = self.command_stack, self.scripts
-        yield _called(self._plain.reset, self)
+        yield _called(self.reset)
         self.connection_pool, (self.command_stack, self.scripts) = pool, queued
+        with if_interrupted(pool.forget_loans):
+            self.connection = yield _called(pool.get_connection, *COMMAND_NAME)
 
     def _watch(self, pool: Any, args: Args) -> Steps[Any]:
         yield from self._move(pool)
         return (yield _called(self._plain.immediate_execute_command, self, *args))
+
+    def _let_go(self) -> Steps[None]:
+        # redis-py would send UNWATCH outside an exchange. The pool closes a connection that owes a reply.
+        pool, connection = self.connection_pool, self.connection
+        if self.watching:
+            with suppress(redis.ConnectionError, redis.TimeoutError), exchange(connection):
+                yield _called(connection.send_command, "UNWATCH")
+                yield _called(connection.read_response)
+        with if_interrupted(pool.forget_loans):
+            self.watching, self.connection = False, None
+            yield _called(pool.release, connection)
 
     def _planned(self, stack: Stack) -> tuple[Args, Plan | None]:
         # Returns the MultiOp that `_executed` would send first, with a plan if it is a plain request.
@@ -178,17 +192,18 @@ class _Pipelining(QuickCommands):
                 is_apart = says(error, phrases.CROSS_SLOT)
                 is_apart |= raise_on_error and (is_malformed or says(error, phrases.OVERSHOOT))
         yield from self._load_scripts()
-        if self.watching:
-            results = yield from self._watched(stack, request, is_atomic)
-        elif not is_atomic and not has_state and (is_apart or self._seed.router.is_active):
+        if not (self.watching or is_atomic or has_state) and (is_apart or self._seed.router.is_active):
             return (yield from self._one_by_one(stack, raise_on_error))
-        else:
-            call = self._calling(self._as_plain, stack, is_atomic, names.isdisjoint(SCRIPTS))
-            options = {"call": call, "once": not all(map(is_read, commands))}
-            results = yield from self._seed.asked(request, options)
-        if has_state:
-            done = (args for (args, _), one in zip(stack, results, strict=True) if not isinstance(one, Exception))
-            self._state.note(map(split, done))
+        with if_interrupted(self._state.doubt) if has_state else nullcontext():
+            if self.watching:
+                results = yield from self._watched(stack, request, is_atomic)
+            else:
+                call = self._calling(self._as_plain, stack, is_atomic, names.isdisjoint(SCRIPTS))
+                options = {"call": call, "once": not all(map(is_read, commands))}
+                results = yield from self._seed.asked(request, options)
+            if has_state:
+                done = (args for (args, _), one in zip(stack, results, strict=True) if not isinstance(one, Exception))
+                self._state.note(map(split, done))
         return results
 
     def _needs_other_form(self, stack: Stack, request: Args, error: redis.RedisError, is_atomic: bool) -> Steps[bool]:
@@ -288,18 +303,20 @@ class _Pipelining(QuickCommands):
     def _transaction(self, stack: Stack, last: Args) -> Steps[Any]:
         # Returns the reply to `last`. The error of a queued command takes the place of EXECABORT, as in redis-py.
         connection, commands, refusal = self.connection, [("MULTI",), *sent(stack)], None
-        self.watching = False
-        yield _called(connection.send_packed_command, connection.pack_commands([*commands, last]), check_health=False)
-        for number, args in enumerate(commands):
+        packed = connection.pack_commands([*commands, last])
+        with exchange(connection):
+            self.watching = False
+            yield _called(connection.send_packed_command, packed, check_health=False)
+            for number, args in enumerate(commands):
+                try:
+                    yield _called(connection.read_response)
+                except redis.ResponseError as error:
+                    self.annotate_exception(error, number, args)
+                    refusal = refusal or error
             try:
-                yield _called(connection.read_response)
-            except redis.ResponseError as error:
-                self.annotate_exception(error, number, args)
-                refusal = refusal or error
-        try:
-            return (yield _called(connection.read_response))
-        except redis.exceptions.ExecAbortError as error:
-            raise refusal or error from None
+                return (yield _called(connection.read_response))
+            except redis.exceptions.ExecAbortError as error:
+                raise refusal or error from None
 
 
 class _Unparsed(list[Any]):
@@ -315,10 +332,16 @@ def _is_about_data(words: Any) -> bool:
     return is_write(words[0]) or is_read(words) or full_name(words) in ("publish", "spublish")
 
 
-class Pipeline(_Pipelining, redis.client.Pipeline):
+class Pipeline(_Pipelining, PlainPipeline):
     """The pipeline of a `Client`."""
 
-    _plain = redis.client.Pipeline
+    _plain = PlainPipeline
+
+    def reset(self) -> None:
+        """Forget the commands, and stop watching keys."""
+        if self.connection:
+            self._client.run(self._let_go())
+        PlainPipeline.reset(self)
 
     def immediate_execute_command(self, *args: Any, **options: Any) -> Any:
         """Execute WATCH, or a command between that and `multi`."""
@@ -328,9 +351,13 @@ class Pipeline(_Pipelining, redis.client.Pipeline):
         """Execute the commands, and return their results."""
         stack = self.command_stack
         try:
-            results = self._results(stack, raise_on_error) if stack or self.watching else []
-        finally:
+            try:
+                results = self._results(stack, raise_on_error) if stack or self.watching else []
+            finally:
+                self.reset()
+        except BaseException:  # a signal's handler may have raised within `reset`, and no command must run again
             self.reset()
+            raise
         return self._parsed(stack, results, raise_on_error)
 
     def _results(self, stack: Stack, raise_on_error: bool) -> list[Any]:
@@ -343,10 +370,16 @@ class Pipeline(_Pipelining, redis.client.Pipeline):
         return self._client.run_in_turn(self._executed(stack, raise_on_error, refusal))
 
 
-class AsyncPipeline(_Pipelining, redis.asyncio.client.Pipeline):  # type: ignore[misc]  # redis-py contradicts itself
+class AsyncPipeline(_Pipelining, AsyncPlainPipeline):  # type: ignore[misc]  # redis-py contradicts itself
     """The pipeline of an `AsyncClient`."""
 
-    _plain = redis.asyncio.client.Pipeline
+    _plain = AsyncPlainPipeline
+
+    async def reset(self) -> None:
+        """Forget the commands, and stop watching keys."""
+        if self.connection:
+            await self._client.run(self._let_go())
+        await AsyncPlainPipeline.reset(self)
 
     async def immediate_execute_command(self, *args: Any, **options: Any) -> Any:
         """Execute WATCH, or a command between that and `multi`."""
@@ -356,9 +389,13 @@ class AsyncPipeline(_Pipelining, redis.asyncio.client.Pipeline):  # type: ignore
         """Execute the commands, and return their results."""
         stack = self.command_stack
         try:
-            results = await self._results(stack, raise_on_error) if stack or self.watching else []
-        finally:
+            try:
+                results = await self._results(stack, raise_on_error) if stack or self.watching else []
+            finally:
+                await self.reset()
+        except BaseException:
             await self.reset()
+            raise
         return [await one if hasattr(one, "__await__") else one for one in self._parsed(stack, results, raise_on_error)]
 
     async def _results(self, stack: Stack, raise_on_error: bool) -> list[Any]:

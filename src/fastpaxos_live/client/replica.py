@@ -1,7 +1,7 @@
 """redis-py's client of one replica, and a short way through it for plain requests. Neither repeats a request.
 
-The short way passes no pool, and hiredis packs the request. Whatever is unusual takes redis-py's own way, such as an
-argument that only its encoder knows.
+The short way passes no pool, and hiredis packs the request. Whatever is unusual takes redis-py's own way, such as a
+text that is not valid Unicode.
 """
 
 import asyncio
@@ -11,20 +11,21 @@ import select
 from collections.abc import Callable
 from typing import Any
 
-import hiredis
 import redis
 import redis.asyncio
 from redis.client import EMPTY_RESPONSE, NEVER_DECODE
+from redis.connection import Encoder
 
 from .async_lines import AsyncLines
-from .connections import NamedConnection, State, longer_timeout
-from .lines import Line
+from .connections import AsyncExchanging, Exchanging, NamedConnection, State, longer_timeout
+from .lines import Line, pack
 from .places import forget_closed_loops
 from .plans import Plan
 from .routing import Args
 
 # With one of these options, redis-py does more for a request than the short way would.
 _LONG_WAY = "connection_class", "parser_class", "credential_provider", "redis_connect_func", "cache", "cache_config"
+_ENCODE = Encoder("utf-8", "strict", False).encode
 
 
 def has_short_way(client: Any, options: dict[str, Any]) -> bool:
@@ -46,19 +47,25 @@ def parsed(callback: Any, reply: Any, options: dict[str, Any]) -> Any:
 
 
 def _packed(args: Args, options: dict[str, Any], state: State) -> bytes:
-    # Returns nothing for a request that redis-py must send. It converts more types than hiredis, and handles pushes.
+    # Returns nothing for a request that redis-py must send. It heeds `encoding_errors`, and handles pushes.
     if NEVER_DECODE in options or EMPTY_RESPONSE in options or "client tracking" in state.changes:
         return b""
-    if memoryview in map(type, args):  # hiredis ignores its strides
-        args = tuple(bytes(one) if type(one) is memoryview else one for one in args)
     try:
-        return hiredis.pack_command(args)
-    except TypeError, UnicodeError:
+        return pack(args, _ENCODE)
+    except UnicodeError:
         return b""
 
 
-class Replica(redis.Redis):
-    """For threads. On the short way, a request borrows an idle connection."""
+class PlainPipeline(Exchanging, redis.client.Pipeline):
+    """redis-py's pipeline."""
+
+
+class AsyncPlainPipeline(AsyncExchanging, redis.asyncio.client.Pipeline):  # type: ignore[misc]
+    """The same for asyncio."""
+
+
+class Replica(Exchanging, redis.Redis):
+    """For threads. On the short way, a request borrows an idle connection, and returns it only after its reply."""
 
     owner: Callable[[], Any]  # a weak reference to the client, whose callbacks parse each reply
     has_short_way: bool
@@ -76,17 +83,24 @@ class Replica(redis.Redis):
                     reply = connection.line.exchange(packed)
             else:
                 reply = connection.line.exchange(packed)
-            if isinstance(reply, Exception):
-                raise reply
-        except BaseException as error:
-            reply = None  # the traceback has this frame
-            if not isinstance(error, redis.ResponseError):
-                connection.disconnect()
+        except BaseException:
+            connection.disconnect()
             raise
-        finally:
+        if isinstance(reply, Exception):
+            if not isinstance(reply, redis.ResponseError):
+                connection.disconnect()
             pool._available_connections.append(connection)
+            try:
+                raise reply
+            finally:
+                del reply  # its traceback has this frame
+        pool._available_connections.append(connection)
         callback = self.owner().response_callbacks.get(name)
         return parsed(callback, reply, options) if callback else reply
+
+    def pipeline(self, transaction: bool = True, shard_hint: Any = None) -> PlainPipeline:
+        """Return a pipeline at this replica."""
+        return PlainPipeline(self.connection_pool, self.response_callbacks, transaction, shard_hint)
 
     def parse_response(  # type: ignore[override]
         self, connection: Any, name: Any, /, inner: Any = "", extra_s: float = 0.0, **options: Any
@@ -117,7 +131,7 @@ def _borrow(pool: Any) -> Any:
     return None
 
 
-class AsyncReplica(redis.asyncio.Redis):
+class AsyncReplica(AsyncExchanging, redis.asyncio.Redis):
     """For asyncio. On the short way, a request takes a line."""
 
     owner: Callable[[], Any]
@@ -145,7 +159,6 @@ class AsyncReplica(redis.asyncio.Redis):
         except asyncio.CancelledError:
             line.close_if_abandoned()
             raise
-        lines.give_back(line)
         if isinstance(reply, BaseException):
             try:
                 raise reply
@@ -166,6 +179,10 @@ class AsyncReplica(redis.asyncio.Redis):
             return await client.parse_response(connection, inner or name, **options)
         with longer_timeout(connection, extra_s):
             return await client.parse_response(connection, inner or name, **options)
+
+    def pipeline(self, transaction: bool = True, shard_hint: Any = None) -> AsyncPlainPipeline:
+        """Return a pipeline at this replica."""
+        return AsyncPlainPipeline(self.connection_pool, self.response_callbacks, transaction, shard_hint)
 
     def close_lines(self) -> None:
         """Close the lines of the running loop, and forget those of loops that are closed."""

@@ -7,10 +7,10 @@ from typing import Any
 
 import redis
 import redis.asyncio
-from redis.connection import PythonRespSerializer
 
 from ..text import parse_address
 from .connections import AsyncPool, Pool, State
+from .lines import Packer
 from .options import OF_POOL, UNIX, login_for, settings
 from .replica import AsyncReplica, Replica, has_short_way
 from .subscribers import roaming, roaming_async, subscriber_options
@@ -18,7 +18,6 @@ from .subscribers import roaming, roaming_async, subscriber_options
 # Without the option `socket_timeout`, a request that is not simply repeated gets this much more time. That makes the
 # 5 s of redis-py.
 SLOW_S = 3.0
-_JOINED_BYTES = 6000  # a longer argument is sent without a copy, as in redis-py
 
 
 class Use(IntEnum):
@@ -67,12 +66,11 @@ class Replicas:
         replica: Any = (AsyncReplica if self._is_async else Replica)(**options)
         replica.owner, replica.has_short_way = self._client, self.has_short_way
         pool = replica.connection_pool  # only redis.Redis knows how its options become those of a pool
-        pool.__class__, pool.state = AsyncPool if self._is_async else Pool, self.state
+        pool.__class__ = AsyncPool if self._is_async else Pool
+        pool.adopt(self.state, is_limited=use in (Use.PLAIN, Use.SUBSCRIBED))
         pool.connection_kwargs |= {"parser_class": parser} if parser else {}
-        encoder = pool.get_encoder()
-        if not self._is_async and (encoder.encoding, encoder.encoding_errors) != ("utf-8", "strict"):
-            # Older releases of redis-py leave texts to hiredis, which knows no other encoding.
-            pool.connection_kwargs["command_packer"] = PythonRespSerializer(_JOINED_BYTES, encoder.encode)
+        if not self._is_async:
+            pool.connection_kwargs["command_packer"] = Packer(pool.get_encoder().encode)
         if kind and is_unix == issubclass(kind, _UNIX_CONNECTIONS):
             pool.connection_class = kind
         return replica

@@ -18,7 +18,7 @@ from ..text import InputError, parse_address
 from . import routing
 from .attempts import Attempt
 from .cell import Cell, First, InCluster
-from .connections import OF_STATE, UNASKED
+from .connections import OF_STATE, UNASKED, if_interrupted
 from .places import WAIT_S_MAX
 from .plans import READ, Plan, plan_of
 from .replicas import Replicas
@@ -82,8 +82,9 @@ class Seed(Cell):
                 raise redis.RedisError("there is no SHUTDOWN for several addresses: make a client of that replica")
             return (yield Attempt(self._replicas.of(self.given[0]), args, options, 0.0))
         if name in OF_STATE:  # before AUTH, no list may be had
-            reply = yield from self.router.ask(args, options, deadline)
-            self._replicas.state.note([words])
+            with if_interrupted(self._replicas.state.doubt):
+                reply = yield from self.router.ask(args, options, deadline)
+                self._replicas.state.note([words])
             return reply
         if name in ("wait", "waitaof") and bytes_of(words[-1]).isdigit():
             options = options | {"extra_s": min(int(words[-1]) / 1000 or self.retry_s, WAIT_S_MAX)}
