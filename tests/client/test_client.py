@@ -288,12 +288,14 @@ def test_no_command_changes_one_of_the_connections(words: tuple[Any, ...]) -> No
     assert not replicas.asked
 
 
-def test_a_kill_is_sent_again_only_if_it_was_not_done_and_a_message_always() -> None:
+def test_a_kill_is_sent_again_only_if_it_was_not_done() -> None:
     replicas = Replicas(redis.ResponseError("TRYAGAIN nothing was done"), SLOW, 1)
     with pytest.raises(redis.TimeoutError):
         replicas.client(Client).client_kill_filter(user="app")
     assert replicas.ports == ["1", "2"]
-    assert Replicas(SLOW, 1).client(Client).publish("news", "hello") == 1
+    for words in ("SCRIPT KILL",), ("ACL DELUSER", "app"), ("CLIENT PAUSE", 1):
+        with pytest.raises(redis.TimeoutError):
+            Replicas(SLOW, 1).client(Client).execute_command(*words)
 
 
 def test_a_write_goes_once_to_a_cell_that_has_no_session_left() -> None:

@@ -61,10 +61,11 @@ class Following(QuickCommands):
     used: Any = None
 
     def __init__(
-        self, *addresses: str | int, retry_timeout: float = 30.0, patience: float | None = None, **options: Any
+        self, *addresses: str | int, retry_timeout: float = 30.0, patience: float | None = None,
+        retry_publish: bool = True, **options: Any,
     ) -> None:
         given, self._options = resolve(addresses, options)
-        self.replicas = Replicas(self, self._options)
+        self.replicas = Replicas(self, self._options, retry_publish)
         self._seed = Seed(self.replicas, given, retry_timeout if patience is None else patience)
         self._places: dict[Any, Any] = {}  # see `_places_of`
         base: Any = super()
@@ -110,7 +111,8 @@ class Following(QuickCommands):
         given, options = self._seed.given, self._options | {"single_connection_client": True}
         if given[0].startswith(UNIX):
             given, options["unix_socket_path"] = given[1:], given[0].removeprefix(UNIX)
-        return type(self)(*given, retry_timeout=self._seed.retry_s, **options)
+        options |= {"retry_timeout": self._seed.retry_s, "retry_publish": self.replicas.retries_messages}
+        return type(self)(*given, **options)
 
     def pubsub(self, **options: Any) -> Any:
         """Return redis-py's subscriber. If its replica dies, it subscribes at another one."""
@@ -133,7 +135,8 @@ class Client(Following, redis.Redis):
 
     `socket_timeout` is the time for one attempt. A write that fails after `retry_timeout` seconds may have been
     executed if its error is that of an attempt without a reply, such as redis.TimeoutError. `patience` is an older
-    name of `retry_timeout`.
+    name of `retry_timeout`. A message counts as a write; with `retry_publish=False` it needs no log entry, and is sent
+    at most once.
     """
 
     run = staticmethod(run)

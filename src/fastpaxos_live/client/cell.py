@@ -31,10 +31,11 @@ from . import routing
 from .attempts import Attempt
 from .connections import UNASKED, is_unsent
 from .options import UNIX
-from .plans import READ, WRITE, Plan
+from .plans import MESSAGE, READ, WRITE, Plan
 from .replicas import Replicas, Use
 from .requests import (
     CLIENTS_FULL,
+    MESSAGES,
     NO_ROOM,
     NOT_DONE,
     NOT_DONE_NOW,
@@ -154,7 +155,7 @@ class Cell:
         replica, session = self._first_replicas.get(address), None
         if replica is None:
             replica = self._first_replicas[address] = replicas.of(address, _use(address, args, forwards=False))
-        if plan.in_session:
+        if plan.in_session and (plan is not MESSAGE or replicas.retries_messages):
             if "-fpl.session" in hints:
                 return None
             try:
@@ -166,7 +167,8 @@ class Cell:
                 return None
             session.number += 1
             args = "FPL.SESSION", session.id, session.number, *args
-        return First(self, address, session, replica, args, replicas.slow_s if plan.needs_time else 0.0)
+        is_slow = plan.needs_time or plan.in_session and session is None  # as in `_once`
+        return First(self, address, session, replica, args, replicas.slow_s if is_slow else 0.0)
 
     def executed(self, args: Args, options: dict[str, Any], deadline: float, first: First | None = None) -> Steps[Any]:
         """Return this cell's reply to a request. A write is executed exactly once, or else at most once.
@@ -177,6 +179,8 @@ class Cell:
             return self._repeated(args, options, deadline)
         if (plan := options.get("plan")) is None:
             return self._executed(args, options, deadline)
+        if plan is MESSAGE and not self._replicas.retries_messages:
+            return self._once(args, options, deadline, first)
         if plan.needs_time:
             options = {"extra_s": self._replicas.slow_s} | options
         return (self._written if plan.in_session else self._repeated)(args, options, deadline, first)
@@ -185,6 +189,8 @@ class Cell:
         words = split(args)
         name = full_name(words)
         options = {"extra_s": self._replicas.slow_s} | options if needs_time(words) else options
+        if name in MESSAGES:
+            return (yield from self.executed(args, options | {"plan": MESSAGE}, deadline))
         if name in READING_SCRIPTS:
             if self._replicas.slow_s:  # half of the time is left for the next master
                 options = options | {"extra_s": max(0.0, min(SCRIPT_S, (deadline - time.monotonic()) / 2))}
@@ -218,14 +224,18 @@ class Cell:
                 if not is_own and says(error, *phrases.WITHOUT_SESSION):
                     break
                 if not str(error).startswith(phrases.SESSION_ENDED):
+                    if options.get("plan") is MESSAGE and _is_unlogged(error):
+                        break
                     raise
                 session = first = None
             finally:
                 if session:
                     session.used = time.monotonic()
                     self.sessions.append(session)
-        options = {"extra_s": self._replicas.slow_s} | options | {"once": True}
-        return (yield from self._repeated(args, options, deadline))
+        return (yield from self._once(args, options, deadline))
+
+    def _once(self, args: Args, options: dict[str, Any], deadline: float, first: First | None = None) -> Steps[Any]:
+        return self._repeated(args, {"extra_s": self._replicas.slow_s} | options | {"once": True}, deadline, first)
 
     def transacted(self, send: Callable[[Args], Steps[Any]], deadline: float) -> Steps[Any]:
         """Return the reply to a transaction that watches keys, or None if it was not executed.
@@ -360,6 +370,12 @@ class Cell:
 def _use(address: str, args: Args, forwards: bool) -> Use:
     may_forward = not name_of(args[0]).startswith("cluster")  # after that, a follower redirects the connection
     return Use.FORWARDED if may_forward and (forwards or address.startswith(UNIX)) else Use.REDIRECTED
+
+
+def _is_unlogged(error: redis.ResponseError) -> bool:
+    # Returns whether the log has refused each copy of a request, as with a full disk. A message can do without the log.
+    is_certain = error.__cause__ is None and not is_in_doubt(error) and not says(error, phrases.DONE)
+    return is_certain and code_of(error) not in NOT_DONE and not isinstance(error, NoPermissionError)
 
 
 def _may_be_own(error: redis.RedisError) -> bool:

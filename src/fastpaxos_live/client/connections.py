@@ -26,6 +26,7 @@ OF_STATE = {
     "auth", "select", "reset", "client setname", "client setinfo", "client tracking", "client no-evict",
     "client no-touch",
 }  # fmt: skip
+READWRITE = ("READWRITE",)
 UNASKED = frozenset({"-readwrite", "-cluster|nodes"})  # the hints for a user whose rights are not known yet
 COMMAND_NAME = ("",) if redis.VERSION < (5, 3) else ()  # earlier pools need one, and later ones warn of it
 _UNLIMITED = 1 << 31
@@ -97,27 +98,30 @@ class State:
                 yield words, () if kind in ("auth", "select") else (redis.ResponseError,)
         connection.applied_changes = changes
 
-    def connect(self, connection: Any, redirects: bool) -> None:
-        """Prepare a new connection. With `redirects`, the replica answers MOVED instead of forwarding requests."""
+    def _may_send(self, words: Args) -> bool:
+        return bool(words) and (words != READWRITE or "-readwrite" not in self.hints)
+
+    def connect(self, connection: Any, last: Args) -> None:
+        """Prepare a new connection. `last` is a request for its use, if it has one, which the replica may refuse."""
         self._begin(connection)
         with self._logging_in(connection):
             (self._on_connect or type(connection).on_connect)(connection)
         self.catch_up(connection)
-        if redirects and "-readwrite" not in self.hints:
-            connection.send_command("READWRITE")
-            with suppress(redis.ResponseError):  # if it is denied or the cell is "standalone", the replica forwards
+        if self._may_send(last):
+            connection.send_command(*last)
+            with suppress(redis.ResponseError):  # without READWRITE, as in a "standalone" cell, the replica forwards
                 connection.read_response()
         connection.greeted = _channel_of(connection)
 
-    async def connect_async(self, connection: Any, redirects: bool) -> None:
+    async def connect_async(self, connection: Any, last: Args) -> None:
         """Do the same as `connect`."""
         self._begin(connection)
         with self._logging_in(connection):
             if isawaitable(result := (self._on_connect or type(connection).on_connect)(connection)):
                 await result
         await self.catch_up_async(connection)
-        if redirects and "-readwrite" not in self.hints:
-            await connection.send_command("READWRITE")
+        if self._may_send(last):
+            await connection.send_command(*last)
             with suppress(redis.ResponseError):
                 await connection.read_response()
         connection.greeted = _channel_of(connection)

@@ -8,6 +8,7 @@ from urllib.parse import urlencode
 import redis
 import redis.asyncio
 from redis.connection import parse_url as parse_options
+from redis.connection import to_bool
 
 from ..text import Address, InputError, parse_addresses, parse_url
 from ..text.addresses import REDIS_PORT, names_tls
@@ -59,6 +60,7 @@ def of_url(url: str, options: dict[str, Any]) -> tuple[tuple[str, ...], dict[str
     found = {**options, **parse_options(f"redis://?{urlencode(parts.options)}")}
     found |= {name: value for name, value in named.items() if value is not None}
     found |= {name: float(found[name]) for name in ("retry_timeout", "patience") if name in found}
+    found |= {"retry_publish": to_bool(found["retry_publish"])} if "retry_publish" in found else {}
     found = {name: value for name, value in found.items() if name not in ("host", "port")}
     found |= {"unix_socket_path": parts.path} if parts.path else {}
     return tuple(map(str, parts.addresses)), with_tls((parts.scheme + "://",), found)

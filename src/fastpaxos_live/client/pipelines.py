@@ -18,7 +18,7 @@ from .commands import QuickCommands
 from .connections import COMMAND_NAME, OF_STATE, exchange, if_interrupted, is_owing
 from .plans import MULTIOP, PLANS, Plan, plan_of_multiop
 from .replica import AsyncPlainPipeline, PlainPipeline, parsed
-from .requests import NOT_DONE, SCRIPTS, WITNESS, code_of, is_in_doubt, is_read, is_refused, says
+from .requests import MESSAGES, NOT_DONE, SCRIPTS, WITNESS, code_of, is_in_doubt, is_read, is_refused, says
 from .routing import Args, Steps
 
 Stack = list[Any]
@@ -329,7 +329,7 @@ def _unparsed(stack: Stack, replies: list[Any]) -> _Unparsed:
 
 
 def _is_about_data(words: Any) -> bool:
-    return is_write(words[0]) or is_read(words) or full_name(words) in ("publish", "spublish")
+    return is_write(words[0]) or is_read(words) or full_name(words) in MESSAGES
 
 
 class Pipeline(_Pipelining, PlainPipeline):

@@ -10,7 +10,7 @@ from typing import Any
 from ..request_keys import parts
 from ..request_kinds import is_write
 from ..spec.commands import COMMANDS
-from .requests import LONG_WORDS, READING_SCRIPTS, SCRIPTS, is_read
+from .requests import LONG_WORDS, MESSAGES, READING_SCRIPTS, SCRIPTS, is_read
 
 MULTIOP = "FPL.MULTIOP"
 
@@ -27,12 +27,12 @@ class Plan:
 READ = Plan(in_session=False, is_shared=True)
 WRITE = Plan(in_session=True, is_shared=True)
 SCRIPT = Plan(in_session=True, is_shared=False)
-MESSAGE = Plan(in_session=False, is_shared=False)
+MESSAGE = Plan(in_session=True, is_shared=False)  # without `retry_publish` it is sent once, and in no session
 LONG = Plan(in_session=True, is_shared=False, needs_time=True)
 
 
 def _plans() -> dict[Any, Plan]:
-    plans = {"ping": READ, "publish": MESSAGE, "spublish": MESSAGE, **dict.fromkeys(SCRIPTS, SCRIPT)}
+    plans = {"ping": READ, **dict.fromkeys(MESSAGES, MESSAGE), **dict.fromkeys(SCRIPTS, SCRIPT)}
     for name, command in COMMANDS.items():
         flags = command.flags.split()
         has_keys = command.keys[0] or "movablekeys" in flags

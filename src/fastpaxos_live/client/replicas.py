@@ -9,7 +9,7 @@ import redis
 import redis.asyncio
 
 from ..text import parse_address
-from .connections import AsyncPool, Pool, State
+from .connections import READWRITE, AsyncPool, Pool, State
 from .lines import Packer
 from .options import OF_POOL, UNIX, login_for, settings
 from .replica import AsyncReplica, Replica, has_short_way
@@ -29,10 +29,15 @@ class Use(IntEnum):
     SUBSCRIBED = auto()
 
 
+# The end of a connection's greeting. With the first a follower answers MOVED, and a witness refuses the second.
+_LAST_WORDS = {Use.REDIRECTED: READWRITE, Use.SUBSCRIBED: ("HELLO", "FPL", "DATA")}
+
+
 class Replicas:
     """Those of one client. They don't keep it alive, so one that is dropped gives up its connections at once."""
 
-    def __init__(self, client: Any, options: dict[str, Any]) -> None:
+    def __init__(self, client: Any, options: dict[str, Any], retries_messages: bool) -> None:
+        self.retries_messages = retries_messages
         self._client, self._is_async = weakref.ref(client), isinstance(client, redis.asyncio.Redis)
         self.options = settings(options, options.get("redis_connect_func"))
         self.state = State(self.options, login_for(options).renewable)
@@ -57,7 +62,7 @@ class Replicas:
 
     def _make(self, address: str, use: Use, options: dict[str, Any]) -> Any:
         connect = self.state.connect_async if self._is_async else self.state.connect
-        options = self.options | options | {"redis_connect_func": partial(connect, redirects=use is Use.REDIRECTED)}
+        options = self.options | options | {"redis_connect_func": partial(connect, last=_LAST_WORDS.get(use, ()))}
         is_unix = address.startswith(UNIX)
         options |= {"unix_socket_path": address.removeprefix(UNIX)} if is_unix else parse_address(address)._asdict()
         if use is Use.PLAIN and self.slow_s:

@@ -35,10 +35,11 @@ OF_CONNECTION = {
 }
 SCRIPTS = {"eval", "evalsha", "fcall"}
 READING_SCRIPTS = {f"{name}_ro" for name in SCRIPTS}
-# No session takes these, and a second copy would have an effect of its own. So has that of PUBLISH, but programs rely
-# on its retries to get through a failover.
+MESSAGES = "publish", "spublish"
+# No session takes these, and a second copy would have an effect or a reply of its own.
 SENT_ONCE = {
-    "failover", "debug", "save", "bgsave", "bgrewriteaof", "sync", "client kill", "client reply", "client unblock"}
+    "failover", "debug", "save", "bgsave", "bgrewriteaof", "sync", "client kill", "client reply", "client unblock",
+    "client pause", "script kill", "function kill", "acl deluser", "fpl.member change"}
 LONG_WORDS = 5000  # the reply to a MultiOp with more may be too long for a session to keep
 
 

@@ -1,6 +1,7 @@
 """The connections behind `pubsub()` of the clients: each time they connect, they take the first replica that answers.
 
-redis-py connects again after an error, and then repeats the subscriptions. A witness's refusal becomes such an error.
+redis-py connects again after an error, and then repeats the subscriptions. A witness's refusal becomes such an error,
+and the greeting asks for one, so that no subscription waits at a witness until the program reads.
 """
 
 from typing import Any
@@ -62,6 +63,14 @@ def roaming(kind: Any, addresses: list[Address]) -> Any:
     """Return a subclass of a class of connections that tries all these addresses."""
 
     class Roaming(kind):
+        def connect(self) -> None:
+            try:
+                super().connect()
+            except redis.ConnectionError as error:  # older releases of redis-py don't repeat a greeting
+                if code_of(error) != WITNESS:
+                    raise
+                super().connect()
+
         def _connect(self) -> Any:
             for address in [*addresses]:
                 self.host, self.port = address
@@ -85,6 +94,14 @@ def roaming_async(kind: Any, addresses: list[Address]) -> Any:
     """Do the same for asyncio."""
 
     class Roaming(kind):
+        async def connect(self) -> None:
+            try:
+                await super().connect()
+            except redis.ConnectionError as error:
+                if code_of(error) != WITNESS:
+                    raise
+                await super().connect()
+
         async def _connect(self) -> Any:
             for address in [*addresses]:
                 self.host, self.port = address

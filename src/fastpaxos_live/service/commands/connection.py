@@ -2,7 +2,8 @@
 
 `HELLO FPL`, which every user may send, gives the Python client a line of hints: `cluster` if the cell is one of
 several, and `-readwrite`, `-cluster|nodes`, `-fpl.session` or `-fpl.multiop` for each of these that would be refused.
-So the client never takes one cell for the whole cluster, and causes no entries in ACL LOG.
+So the client never takes one cell for the whole cluster, and causes no entries in ACL LOG. Its subscribers send
+`HELLO FPL DATA`, which a witness refuses as it would their subscriptions.
 """
 
 from ...codec.users import command_of, demand_of
@@ -21,6 +22,7 @@ from ..tools.tools import Tools
 from ..users.access import NO_AUTH, Access
 from ..users.book import DEFAULT
 from ..users.gate import denial_of
+from ..witness import witness_error
 from .tools import set_monitor
 
 NO_PASSWORD = (
@@ -79,6 +81,10 @@ class ConnectionCommands:
         if [*map(option, args[1:4])] == [b"FPL", b"EXEC"]:  # whether EXEC can be in a session, which any master settles
             may = self._cell.level >= LEVEL_SETTLING and self._access.allowed(client.login, ["fpl.session"])
             return int(bool(may and self._replica.status()["serving"] and not self._replica.cluster_map()))
+        if [*map(option, args[1:4])] == [b"FPL", b"DATA"]:
+            if self._cell.me.witness and self._access.is_authenticated(client):
+                raise CommandError(witness_error(self._cell, self._replica))
+            return OK
         resp = _protocol(args[1]) if len(args) > 1 else client.resp
         name, credentials = _hello_options(args[2:], client.name)
         if credentials:
