@@ -299,7 +299,10 @@ class AsyncPool(_Lending, redis.asyncio.ConnectionPool):
     def adopt(self, state: State, is_limited: bool) -> None:
         """Do the same as `Pool`."""
         super().adopt(state, is_limited)
-        self._lock: Any = nullcontext()  # tasks need none here, and an exception within its release would leave it held
+        # An exception within the release of a lock of asyncio would leave it held, and these two guard no wait.
+        self._lock: Any = nullcontext()
+        if dispatcher := getattr(self, "_event_dispatcher", None):
+            dispatcher._async_lock = self._lock
 
     async def release(self, connection: Any) -> None:
         """Take a connection back."""
