@@ -4,9 +4,9 @@
     cell.incr("visits")
 
 A client follows the master. If it gets no reply, or a transient error, it retries the request at the next replica
-for up to `retry_timeout` seconds. Writes are numbered requests of a session (FPL.SESSION), so a retry gets the first
-reply. Each request in flight has its own session: threads and tasks may share a client. At most `max_connections`
-requests are in flight (100), and the others wait, so a client has no more sessions than that.
+for up to `retry_timeout` seconds. Writes and messages are numbered requests of a session (FPL.SESSION), so a retry gets
+the first reply. Each request in flight has its own session: threads and tasks may share a client. At most
+`max_connections` requests are in flight (100), and the others wait, so a client has no more sessions than that.
 
 What no session can take is sent as redis-py sends it, and again only if it was certainly not executed: a
 pipeline that can't be one MultiOp in a session, such as one with `info`, and a transaction with WATCH in a cluster, at
