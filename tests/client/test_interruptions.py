@@ -21,6 +21,7 @@ from fastpaxos_live.client import cell as cell_module
 from fastpaxos_live.testing import LONG_LEASE, WAIT_S, Cell, wait_until
 
 OURS, REDIS_PY = os.path.dirname(package.__file__), os.path.dirname(redis.__file__)
+FINALIZED = "__del__", "<genexpr>"  # Python ignores an exception in a finalizer, which may close such a generator
 PLACES = 2
 
 pytestmark = pytest.mark.filterwarnings("ignore::ResourceWarning", "ignore:coroutine .* never awaited")
@@ -44,7 +45,7 @@ class Striker:
         sys.settrace(None)
 
     def _trace(self, frame, event, _):
-        if not frame.f_code.co_filename.startswith((OURS, REDIS_PY)) or frame.f_code.co_name == "__del__":
+        if not frame.f_code.co_filename.startswith((OURS, REDIS_PY)) or frame.f_code.co_name in FINALIZED:
             return None
         is_yield = event == "return" and frame.f_code.co_flags & (inspect.CO_GENERATOR | inspect.CO_COROUTINE)
         # The line `try:` has no instruction and no handler, and Python runs no signal's handler there.
@@ -199,7 +200,7 @@ def test_some_steps(cell, kind, step, stride):
     assert sweep(cell, kind, step, KeyboardInterrupt, stride) > 100
 
 
-@pytest.mark.long
+@pytest.mark.long(only=10)
 @pytest.mark.parametrize("step", STEPS)
 @pytest.mark.parametrize(
     ("kind", "error"),

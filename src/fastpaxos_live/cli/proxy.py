@@ -32,7 +32,7 @@ def _binding(door: Address, may_be_public: bool) -> Binding:
     try:
         endpoints = endpoints if may_be_public else on_loopback(endpoints, _IN_THE_CLEAR)
     except PermissionError as error:
-        raise InputError(error.strerror) from None
+        raise InputError(str(error.strerror)) from None
     return Binding("", lambda: endpoints)
 
 

@@ -171,15 +171,14 @@ def _channel_of(connection: Any) -> object:
     return getattr(connection, "_sock", None) or getattr(connection, "_writer", None)
 
 
-def is_owing(connection: Any) -> bool:
-    """Return whether replies may still come for an `exchange` that has ended."""
+def _is_owing(connection: Any) -> bool:
     return getattr(connection, "is_owing", False)
 
 
 @contextmanager
 def exchange(connection: Any) -> Iterator[None]:
     """Enclose requests and the reading of all their replies. Raises redis.ConnectionError after an interrupted one."""
-    if is_owing(connection):
+    if _is_owing(connection):
         raise redis.ConnectionError("An earlier request on this connection was interrupted")
     connection.is_owing = True
     try:
@@ -245,7 +244,7 @@ class _Lending:
     def _is_sound(self, connection: Any) -> bool:
         inner = _uncached(connection)
         is_greeted = _channel_of(inner) in (None, getattr(inner, "greeted", None))
-        return is_greeted and not is_owing(connection) and connection in self._in_use_connections
+        return is_greeted and not _is_owing(connection) and connection in self._in_use_connections
 
     def _renew(self, connection: Any) -> None:
         # Takes one that was closed since it was not sound.

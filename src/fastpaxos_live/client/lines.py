@@ -31,9 +31,11 @@ def pack(words: Iterable[Any], encode: Callable[[Any], Any]) -> bytes:
     """Return a request. Texts become UTF-8, and `encode` converts other types. Raises what that does, UnicodeError."""
     # hiredis crashes if the `repr` of a number raises, as it does for a huge one or at a signal, and likewise for the
     # buffer of a subclass of bytes. Some releases ignore the strides of a memoryview.
-    return hiredis.pack_command(tuple([
+    texts = [
         one if (kind := type(one)) is str or kind is bytes else repr(one) if kind is int else b"%b" % encode(one)
-        for one in words]))
+        for one in words
+    ]
+    return hiredis.pack_command(tuple(texts))  # type: ignore[arg-type]  # it takes any number of them
 
 
 class Packer:

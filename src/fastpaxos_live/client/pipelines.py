@@ -15,7 +15,7 @@ from ..spec.limits import REQUEST_KEYS_MAX
 from ..spec.operations import PARTS_MAX
 from .attempts import Attempt
 from .commands import QuickCommands
-from .connections import COMMAND_NAME, OF_STATE, exchange, if_interrupted, is_owing
+from .connections import COMMAND_NAME, OF_STATE, exchange, if_interrupted
 from .plans import MULTIOP, PLANS, Plan, plan_of_multiop
 from .replica import AsyncPlainPipeline, PlainPipeline, parsed
 from .requests import MESSAGES, NOT_DONE, SCRIPTS, WITNESS, code_of, is_in_doubt, is_read, is_refused, says
@@ -337,7 +337,7 @@ class Pipeline(_Pipelining, PlainPipeline):
 
     _plain = PlainPipeline
 
-    def reset(self) -> None:
+    def reset(self) -> None:  # type: ignore[override]  # as in redis-py
         """Forget the commands, and stop watching keys."""
         if self.connection:
             self._client.run(self._let_go())
@@ -375,7 +375,7 @@ class AsyncPipeline(_Pipelining, AsyncPlainPipeline):  # type: ignore[misc]  # r
 
     _plain = AsyncPlainPipeline
 
-    async def reset(self) -> None:
+    async def reset(self) -> None:  # type: ignore[override]
         """Forget the commands, and stop watching keys."""
         if self.connection:
             await self._client.run(self._let_go())

@@ -131,7 +131,7 @@ def _borrow(pool: Any) -> Any:
     return None
 
 
-class AsyncReplica(AsyncExchanging, redis.asyncio.Redis):
+class AsyncReplica(AsyncExchanging, redis.asyncio.Redis):  # type: ignore[misc]  # redis-py contradicts itself
     """For asyncio. On the short way, a request takes a line."""
 
     owner: Callable[[], Any]

@@ -174,7 +174,8 @@ class ProxyServer:
             context = doors.tls.context(trust if is_remote and trust and trust.certificate else None)
         except InputError as error:
             raise OSError(str(error)) from None
-        self._spawn(self._welcome(context.wrap_socket(sock, server_side=True, do_handshake_on_connect=False), is_remote))
+        secured = context.wrap_socket(sock, server_side=True, do_handshake_on_connect=False)
+        self._spawn(self._welcome(secured, is_remote))
 
     async def _welcome(self, sock: ssl.SSLSocket, is_remote: bool) -> None:
         try:

@@ -165,7 +165,7 @@ class Moving(Link):
         # Takes the first reply on a connection without a login. Each is asked, since the cell's users may change.
         if first is not None and first[:1] != b"-":
             reason = "the cell has no password, so the proxy serves no other machine without --insecure"
-        elif first is None and self.server is not None and "certificate required" in self.server.reason:
+        elif first is None and self.server is not None and "certificate required" in (self.server.reason or ""):
             reason = "the cell demands a certificate of each client"
         else:
             return
