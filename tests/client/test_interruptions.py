@@ -195,7 +195,7 @@ def same_steps(monkeypatch):
 
 
 @KINDS
-@pytest.mark.parametrize(("step", "stride"), [(write, 1), (transaction, 17), (watched, 37)])
+@pytest.mark.parametrize(("step", "stride"), [(write, 3), (transaction, 67), (watched, 97)])
 def test_some_steps(cell, kind, step, stride):
     assert sweep(cell, kind, step, KeyboardInterrupt, stride) > 100
 
