@@ -306,6 +306,9 @@ cdef class Replica(LogInterface):
     def ignores_replies(self, uint32_t conn) -> bool:
         return self.client(conn).ignores_replies != 0
 
+    def is_given_up(self, uint32_t conn) -> bool:
+        return deadline_is_given_up(&self.state, self.client(conn))
+
     def count_watched(self, uint32_t conn) -> int:
         return self.client(conn).queue.watching
 

@@ -29,4 +29,7 @@ MUTANTS = (
         "a broken connection proves a death", "reference/log/paxos",
         "            self.events.raise_event(M.M_DISCONNECTED, source=id)\n",
         "            self.note_death(id, 0)\n", "failover"),
+    Mutant(
+        "a write that was given up is begun", "reference/replica/deadlines",
+        "return client.doubted_in > 0 and not", "return False and not", "pauses"),
 )

@@ -86,7 +86,8 @@ MUTANTS = (
     _in("a part of an entry's messages counts as all", ARRIVALS, " and not self._is_split", ""),
     _in(
         "logged messages that did not fit are forgotten", ARRIVALS, " and self._dropped_until <= self._sent_until", ""),
-    _in("a late message closes the subscribers of a later epoch", ARRIVALS, " and not frame.head.sent\n", "\n"),
+    _in("a late message closes the subscribers of a later epoch", ARRIVALS,
+        "dealt with it\n            return False", "dealt with it\n            return bool(frame.messages)"),
     _in(
         "a hand-over does not wait for the messages to a slow follower", MESSAGES,
         " and self.receipts.is_taken_by_all(self._read_serial)", ""),

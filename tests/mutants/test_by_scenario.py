@@ -72,7 +72,7 @@ MISTAKES = {
         DEADLINES, "self._replies.fail_unknown(client, self.reason_for(client))", "pass",
         lambda core: deadlines.test_each_request_is_answered_in_time(core, "master", "write", 0)),
     "an outage does not end the wait for a stream": (
-        DEADLINES, "self._forwarding.end(client, NO_MAJORITY)", "pass",
+        DEADLINES, "self._forwarding.end(client, self._reason())", "pass",
         lambda core: deadlines.test_each_request_is_answered_in_time(core, "follower", "write", 0)),
     "an outage does not end the wait for a master": (
         "reference/replica/admission", " or self.deadlines.is_cut_short(client, self.deadlines.heard_at)", "",

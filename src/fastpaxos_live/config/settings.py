@@ -111,7 +111,7 @@ class Limits(Struct, frozen=True):
         "subscribers.")] = 5_000
     write_timeout_ms: Annotated[int, _within(
         1, 3_600_000, "How long a write waits for a majority. Then it gets `-UNKNOWN`, or "
-        "[sooner](../start/guarantees.md#without-a-majority) if no majority is heard.")] = 10_000
+        "[sooner](../start/guarantees.md#without-a-majority) in an outage.")] = 10_000
     segment_bytes: Annotated[int, Meta(multiple_of=4096), _within(
         1 << 16, 1 << 30, "The size of each log file, which must be a multiple of 4096. A replica keeps that of its "
         "first start.")] = 64 << 20
@@ -179,7 +179,7 @@ class Limits(Struct, frozen=True):
 
     @property
     def wait_majority_ms(self) -> int:
-        """How long after its arrival a request is answered by a replica that knows of no majority."""
+        """How long after its arrival a request is answered in an outage."""
         # A replica that has joined has all keys in its file, so only the values show what the operator has chosen.
         chosen = {"wait_master_ms": self.wait_master_ms, "write_timeout_ms": self.write_timeout_ms}
         return max([WAIT_MAJORITY_MS, *(ms for key, ms in chosen.items() if ms != getattr(Limits(), key))])

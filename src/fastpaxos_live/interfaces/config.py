@@ -30,7 +30,7 @@ class Config(TypedDict, total=False):
     value_bytes_max: int  # the largest argument of a request
     wait_master_us: int  # how long a request waits for a master before -CLUSTERDOWN
     write_timeout_us: int  # after this time the outcome of a write is unknown
-    wait_majority_us: int  # from its arrival, until a request is answered without a majority (absent or 0: no limit)
+    wait_majority_us: int  # from its arrival, until a request is answered in an outage (absent or 0: no limit)
     redirect: int  # 0 auto, 1 always MOVED, 2 always forward
     quorum_reads: bool  # a majority confirms each read, whatever the lease says (absent: False)
     logs_futile: bool  # a write that does nothing takes an entry all the same, for comparisons (absent: False)

@@ -424,6 +424,9 @@ class ReplicaDriver(LogInterface, ReplicaTools, ReplicaCluster, Protocol):
     def ignores_replies(self, conn: int) -> bool:
         """Return whether a client has turned its replies off, or has skipped one and got none since."""
 
+    def is_given_up(self, conn: int) -> bool:
+        """Return whether a client has hung up in an outage or a stall, so that no write of it may begin."""
+
     def count_watched(self, conn: int) -> int:
         """Return the number of keys that a connection watches at this replica."""
 

@@ -105,5 +105,6 @@ class ReplicaTools(Protocol):
         """End a blocking request with UNBLOCK_TIMEOUT or UNBLOCK_ERROR; return whether there is one.
 
         If a try is under way and takes something, the client gets that instead. A turn must follow. UNBLOCK_HUNG_UP
-        reports the client's FIN: the connection ends as soon as this request, or a later one, has to wait.
+        reports the client's FIN: the connection ends as soon as this request, or a later one, has to wait. It must
+        come before the requests that have arrived with it, since these may be given up (`is_given_up`).
         """

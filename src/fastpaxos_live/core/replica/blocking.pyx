@@ -76,7 +76,7 @@ cdef bint blocking_step(ReplicaState *replica, Client *c, Waiter *w) noexcept no
     if w.ending == UNBLOCK_CLOSE and c.writes:   # in silence, its pipeline would be sent again
         replica_close(replica, c, CLOSED)
         return False
-    if w.ending == UNBLOCK_CLOSE or (w.is_blocked and (c.has_hung_up or c.receiving == RECEIVING_ENDED)):
+    if w.ending == UNBLOCK_CLOSE or (w.is_blocked and c.has_hung_up):
         blocking_drop(replica, c)
         connection_finish(c)   # later requests might take elements for a client that is gone, too
         client_touch(replica, c)
@@ -257,7 +257,8 @@ cdef void blocking_drop(ReplicaState *replica, Client *c) noexcept nogil:
 cdef bint blocking_unblock(ReplicaState *replica, Client *c, int how) noexcept nogil:
     # See `interfaces.ReplicaTools.unblock_client`.
     cdef Waiter *w = c.waiter
-    c.has_hung_up |= how == UNBLOCK_HUNG_UP
+    if how == UNBLOCK_HUNG_UP:
+        deadlines_note_hang_up(replica, c)
     if w == NULL or w.state == WAITER_ANSWERED or (w.state == WAITER_DUE and not w.is_blocked):
         return False
     if not w.ending and how != UNBLOCK_HUNG_UP:   # then a try that is under way decides whether it waits at all

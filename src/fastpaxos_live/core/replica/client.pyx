@@ -184,6 +184,7 @@ cdef struct Client:         # a connection to this replica, or one that a peer f
     RespParser parser       # of `input`
     Request request         # the first one in it
     uint64_t timed_out_at   # when a request had waited too long; 0 if one was admitted since
+    uint64_t doubted_in     # the only epoch in which it may write (deadlines.pyx); 0: any
     uint64_t cut_short_at   # when an outage last ended a wait of one of its requests
     # Its blocking request (blocking.pyx).
     Waiter *waiter          # from its first try until it ends; only at the replica that has the connection

@@ -11,6 +11,7 @@ cdef struct Postponing:
 
 cdef void client_pause_begin(ReplicaState *replica, uint8_t mode) noexcept nogil:
     replica.postponing.mode = mode
+    request_note_detours(replica)
     client_pause_resume(replica, &replica.clients)
     client_pause_resume_forwarded(replica)
 

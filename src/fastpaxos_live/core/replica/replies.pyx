@@ -11,6 +11,8 @@ cdef enum:     # why a request has no result
     NOT_READ   # the origin of a stream sees this as CUT_OFF
     CLOSED     # likewise
     NO_MAJORITY  # likewise
+    LOG_STUCK  # likewise
+    GIVEN_UP   # only the replica of the client knows that
     DISK_FULL  # the outcome is always known
 
 cdef extern from *:
@@ -20,7 +22,8 @@ cdef extern from *:
     #define ERRORS(text) { \\
         text("the master changed"), text("no majority answered within write_timeout_ms"), \\
         text("the connection to the master broke"), text("the replies were not taken"), \\
-        text("the replica has closed this connection"), text("this replica hears no majority")}
+        text("the replica has closed this connection"), text("this replica hears no majority"), \\
+        text("the log does not advance"), text("the client hung up during an outage")}
     static const char *const ERR_NOT_DONE[] = ERRORS(NOT_DONE);
     static const char *const ERR_UNKNOWN[] = ERRORS(UNKNOWN);
     """

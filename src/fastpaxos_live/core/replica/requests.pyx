@@ -1,8 +1,9 @@
 # Parses requests, and passes them through their stages, one after the other on each connection.
 #
-# The stages are, in order: rights, CLIENT PAUSE, blocking try, level, and stop or hand-over. A follower then routes the
-# request. The master checks it against its cluster, and runs it as a read, script or write. Each stage passes the
-# request on, ends it, or parks it with a reason. A parked request begins again at the first stage.
+# The stages are, in order: rights, CLIENT PAUSE, blocking try, a client that has given up, level, and stop or
+# hand-over. A follower then routes the request. The master checks it against its cluster, and runs it as a read, script
+# or write. Each stage passes the request on, ends it, or parks it with a reason. A parked request begins again at the
+# first stage.
 #
 # A request is answered at once only if no earlier one of its connection is outstanding. Otherwise its reply is
 # deferred: it becomes a hook, which runs when the batch of the outstanding requests is applied.
@@ -231,11 +232,13 @@ cdef inline bint request_execute(ReplicaState *replica, Client *c) noexcept nogi
     debug_expect(c.request.kind != RESP_NOTHING, b"a request must be parsed before it is executed")
     c.request.waits = WAITS_REPLIES
     # A blocked client gets these two checks before each of its tries instead.
-    if db_unlikely(c.is_unchecked | replica.postponing.mode) and c.waiter == NULL:
+    if db_unlikely(c.is_unchecked | replica.has_detours) and c.waiter == NULL:
         if c.is_unchecked:
             access_check_again(replica, c)
         if replica.postponing.mode and client_pause_takes(replica, c):
             return False
+        if c.doubted_in and c.request.kind <= RESP_WRITE and not c.request.needs:
+            return request_submit(replica, c)
     if c.request.kind <= RESP_WRITE and not c.request.needs:
         return request_begin(replica, c)   # the fast path, as for SET and GET
     if c.request.kind > RESP_WRITE and c.request.kind != RESP_WATCH:
@@ -245,6 +248,11 @@ cdef inline bint request_execute(ReplicaState *replica, Client *c) noexcept nogi
     if c.request.needs & NEEDS_OUTCOME:
         return transaction_exec_for_outcome(replica, c)
     return request_submit(replica, c)
+
+
+cdef inline void request_note_detours(ReplicaState *replica) noexcept nogil:
+    # Keep one flag for all that takes requests off the fast path, so that this tests only once.
+    replica.has_detours = replica.postponing.mode != PAUSE_NONE or replica.deadlines.doubted > 0
 
 
 cdef bint request_execute_without_data(ReplicaState *replica, Client *c) noexcept nogil:
@@ -265,17 +273,21 @@ cdef bint request_execute_without_data(ReplicaState *replica, Client *c) noexcep
 
 
 cdef bint request_submit(ReplicaState *replica, Client *c) noexcept nogil:
-    # Check the request's level, and begin the request. Each attempt checks again, since the master may have changed.
+    # Check the request's client and level, and begin it. Each attempt checks again, since the master may have changed.
     cdef LevelVerdict verdict = LEVEL_PASSED_ON
     debug_expect(c.request.kind <= RESP_WRITE or c.request.kind == RESP_WATCH, b"only requests on data are submitted")
+    if deadline_is_given_up(replica, c) and (c.request.kind == RESP_WRITE or db_op_has(request_op(c), PUBLISHES)):
+        return request_refuse(replica, c, ERR_NOT_DONE[GIVEN_UP])
     if c.request.needs & NEEDS_LEVEL:
         if db_op_level(request_op(c)) <= log_level_served(&replica.log):
             c.request.needs &= ~NEEDS_LEVEL   # a cell's level never falls
         else:
             verdict = admit_level(replica, c, db_op_level(request_op(c)))
-    if verdict != LEVEL_PASSED_ON:
-        return replica_wait(replica, c) if verdict == LEVEL_AWAITED else request_refuse_level(replica, c)
-    return request_begin(replica, c)
+    if verdict == LEVEL_PASSED_ON:
+        return request_begin(replica, c)
+    if verdict == LEVEL_AWAITED:
+        return replica_wait(replica, c)
+    return request_refuse(replica, c, REPLY_ERR_EXEC_LEVEL if client_is_exec(c) else REPLY_ERR_LEVEL)
 
 
 cdef inline bint request_begin(ReplicaState *replica, Client *c) noexcept nogil:
@@ -289,8 +301,8 @@ cdef inline bint request_begin(ReplicaState *replica, Client *c) noexcept nogil:
     return True
 
 
-cdef bint request_refuse_level(ReplicaState *replica, Client *c) noexcept nogil:
-    cdef bint done = replica_refuse(replica, c, REPLY_ERR_EXEC_LEVEL if client_is_exec(c) else REPLY_ERR_LEVEL)
+cdef bint request_refuse(ReplicaState *replica, Client *c, const char *error) noexcept nogil:
+    cdef bint done = replica_refuse(replica, c, error)
     if done and client_is_exec(c):
         transaction_unwatch(replica, c)
     return done

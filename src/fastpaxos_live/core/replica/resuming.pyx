@@ -220,6 +220,8 @@ cdef void resuming_decide(ReplicaState *replica, Client *c, uint32_t master, uin
         f.unanswered, c.waiter.state = 0, WAITER_DUE
         unanswered_release_all(f)
         client_resume(replica, c)
+    elif c.writes and deadline_is_given_up(replica, c):
+        forward_end(replica, c, GIVEN_UP)
     elif master:
         resuming_send_again(replica, c, master)
 

@@ -96,6 +96,7 @@ cdef struct ReplicaState:
     Eviction eviction                      # its policy, and where the sampling goes on
     Access access                          # the users of the connections
     Postponing postponing                  # CLIENT PAUSE
+    uint8_t has_detours                    # see request_note_detours
     Watchers watchers                      # calls of FPL.CHANGES
     Waiters waiters                        # blocking requests
     Deadlines deadlines                    # of requests in an outage
@@ -202,6 +203,7 @@ cdef void replica_turn(ReplicaState *replica, uint64_t boot_us, uint64_t wall_ms
     log_tick(&replica.log, False)
     replica_follow(replica)
     if db_unlikely(replica.resuming.has_undecided):
+        deadlines_note_stall(replica)
         resuming_turn(replica)
     if db_unlikely(replica.clock.owes_lag):
         replica_log_lag(replica)

@@ -54,6 +54,7 @@ class Replica(LogInterface, ReplicaTools, ReplicaCluster):
 
     def end_client(self, conn: int) -> None:
         client = self.clients.local[conn]
+        self.admission.deadlines.note_hang_up(client)
         machine.connection_end(client)
         if client.waiter is not None:
             self.scheduler.queue(client)
@@ -219,6 +220,9 @@ class Replica(LogInterface, ReplicaTools, ReplicaCluster):
 
     def ignores_replies(self, conn: int) -> bool:
         return self.clients.local[conn].ignores_replies
+
+    def is_given_up(self, conn: int) -> bool:
+        return self.admission.deadlines.is_given_up(self.clients.local[conn])
 
     def count_watched(self, conn: int) -> int:
         return self.clients.local[conn].queue.watching

@@ -139,8 +139,7 @@ class Blocking:
         if waiter.ending == UNBLOCK_CLOSE and client.writes:  # in silence, its pipeline would be sent again
             self.replies.close(client, CLOSED)
             return False
-        may_be_gone = client.has_hung_up or client.receiving == machine.RECEIVING_ENDED
-        if waiter.ending == UNBLOCK_CLOSE or waiter.is_blocked and may_be_gone:
+        if waiter.ending == UNBLOCK_CLOSE or waiter.is_blocked and client.has_hung_up:
             self.drop(client)
             machine.connection_finish(client)  # later requests might take elements for a client that is gone, too
             self.replies.clients.touch(client)
@@ -261,7 +260,8 @@ class Blocking:
     def unblock(self, client: Client, how: int) -> bool:
         """See `interfaces.ReplicaTools.unblock_client`."""
         waiter = client.waiter
-        client.has_hung_up |= how == UNBLOCK_HUNG_UP
+        if how == UNBLOCK_HUNG_UP:
+            self.admission.deadlines.note_hang_up(client)
         if waiter is None or waiter.state == ANSWERED or waiter.state == DUE and not waiter.is_blocked:
             return False
         if how != UNBLOCK_HUNG_UP:  # then a try that is under way decides whether it waits at all

@@ -369,6 +369,7 @@ class Client:
     is_within_reply: bool = field(default=False, kw_only=True)  # the bytes that have left may end inside a reply
     is_dismissed: bool = field(default=False, kw_only=True)  # the connection ends as soon as that does no harm
     has_hung_up: bool = field(default=False, kw_only=True)  # its FIN has come, perhaps behind unread requests
+    doubted_in: int = field(default=0, kw_only=True)  # the only epoch in which it may write (deadlines.py); 0: any
     ignores_replies: bool = field(default=False, kw_only=True)  # as `interfaces.ReplicaDriver.ignores_replies`
     # The last errors of a connection that ends, as far as they are not in `output` yet.
     unknowns_owed: int = field(default=0, kw_only=True)  # the number of -UNKNOWN replies among them

@@ -22,11 +22,12 @@ from .messages import Messages
 HOOK_BYTES = 32  # size of a hook, without its reply
 
 # Why a request has no result. Only requests that no other replica can have received were certainly not executed.
-# The origin of a stream sees NOT_READ, CLOSED and NO_MAJORITY as CUT_OFF.
-MASTER_CHANGED, TIMED_OUT, CUT_OFF, NOT_READ, CLOSED, NO_MAJORITY, DISK_FULL = range(7)
+# The origin of a stream sees the reasons after CUT_OFF as that one.
+MASTER_CHANGED, TIMED_OUT, CUT_OFF, NOT_READ, CLOSED, NO_MAJORITY, LOG_STUCK, GIVEN_UP, DISK_FULL = range(9)
 REASONS = (
     b"the master changed", b"no majority answered within write_timeout_ms", b"the connection to the master broke",
     b"the replies were not taken", b"the replica has closed this connection", b"this replica hears no majority",
+    b"the log does not advance", b"the client hung up during an outage",
 )  # fmt: skip
 ERR_DISK_FULL = b"-ERR disk full, nothing was done\r\n"
 ERR_DISK_LOST = b"-ERR disk lost, nothing was done\r\n"

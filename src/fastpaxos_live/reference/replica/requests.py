@@ -1,8 +1,8 @@
 """Parse requests, and pass them through their stages, one after the other on each connection.
 
-The stages are, in order: rights, CLIENT PAUSE, blocking try, level, and stop or hand-over. A follower then routes the
-request. The master checks it against its cluster, and runs it as a read, script or write. Each stage passes the request
-on, ends it, or parks it with a reason. A parked request begins again at the first stage.
+The stages are, in order: rights, CLIENT PAUSE, blocking try, a client that has given up, level, and stop or hand-over.
+A follower then routes the request. The master checks it against its cluster, and runs it as a read, script or write.
+Each stage passes the request on, ends it, or parks it with a reason. A parked request begins again at the first stage.
 
 A request is answered at once only if no earlier one of its connection is outstanding. Otherwise its reply is deferred:
 it becomes a hook, which runs when the batch of the outstanding requests is applied.
@@ -49,7 +49,7 @@ from .follower_reads import FollowerReads
 from .forward import FORWARDED_EXEC, Forwarding
 from .held import Held
 from .reads import Reads
-from .replies import CLOSED, MASTER_CHANGED, Replies
+from .replies import CLOSED, ERR_NOT_DONE, GIVEN_UP, MASTER_CHANGED, Replies
 from .stopping import stopping_error
 from .tap import Tap
 from .transaction import Transactions
@@ -234,6 +234,8 @@ class Requests:
         return True
 
     def _submit(self, client: Client) -> bool:
+        if self.admission.deadlines.is_given_up(client) and (client.kind == WRITE or op_has(client.data, PUBLISHES)):
+            return self._refuse(client, ERR_NOT_DONE[GIVEN_UP])
         if client.needs & NEEDS_LEVEL and (done := self._check_level(client)) is not None:
             return done
         if not self._dispatch(client):
@@ -256,7 +258,10 @@ class Requests:
             return None
         if verdict == LEVEL_AWAITED:
             return self.admission.wait(client)
-        done = self.admission.refuse(client, ERR_EXEC_LEVEL if is_exec(client) else ERR_LEVEL)
+        return self._refuse(client, ERR_EXEC_LEVEL if is_exec(client) else ERR_LEVEL)
+
+    def _refuse(self, client: Client, error: bytes) -> bool:
+        done = self.admission.refuse(client, error)
         if done and is_exec(client):
             self.transactions.unwatch(client)
         return done

@@ -19,7 +19,7 @@ Each of these simpler rules is wrong:
 * The connection just closes, in place of UNKNOWN. Some libraries then repeat the write unasked.
 """
 
-from collections.abc import Iterable
+from collections.abc import Callable, Iterable
 from itertools import islice
 
 from ...codec.ops import op_has, op_size
@@ -31,7 +31,7 @@ from . import connection as machine
 from .batch import Batches
 from .client import DUE, KEPT_ECHO, KEPT_PLAIN, KEPT_TESTED, KEPT_WATCH, TRYING, Client, Kept, Stream, is_exec
 from .forward import Forwarding
-from .replies import CUT_OFF, MASTER_CHANGED
+from .replies import CUT_OFF, GIVEN_UP, MASTER_CHANGED
 
 
 def _is_resumable(client: Client) -> bool:
@@ -53,6 +53,7 @@ class Resuming:
         self.forwarding, self.batches = forwarding, batches
         self.clock, self.log, self.clients = forwarding.clock, forwarding.log, forwarding.clients
         self.has_undecided = False  # perhaps
+        self.is_given_up: Callable[[Client], bool]  # the replica sets it
         self.seen = 0, 0, 0  # by the last look at these: the applied instance, the master, and its number
         self._settled_at = 0  # a lease after that master came, when an election would have brought its epoch
         self._is_settled = False  # `_settled_at` had passed at the last look
@@ -106,8 +107,6 @@ class Resuming:
 
     def turn(self) -> None:
         """Go on with the streams that are decided."""
-        if not self.has_undecided:
-            return
         master = self.log.master()
         number = self.batches.opened if self.log.serving() else self.log.reign_of(master)
         if self.seen[1:] != (master, number):
@@ -139,6 +138,8 @@ class Resuming:
             stream.unanswered, client.waiter.state = 0, DUE
             stream.release_all()
             self.forwarding.replies.resume(client)
+        elif client.writes and self.is_given_up(client):
+            self.forwarding.end(client, GIVEN_UP)
         elif master:
             self._send_again(client, master)
 

@@ -72,7 +72,7 @@ class ReplicaState:
         self.forwarding = forwarding = Forwarding(clock, log, clients, scheduler, replies)
         self._resuming = forwarding.resuming = Resuming(forwarding, batches)
         self.admission = admission = Admission(config, clock, log, dbs, scheduler, replies, batches, forwarding)
-        admission.memory_used = self.memory_used
+        admission.memory_used, self._resuming.is_given_up = self.memory_used, admission.deadlines.is_given_up
         self.held = Held(config, clock, log, replies, self._resuming, admission.deadlines)
         self.clustering = batches.clustering
         self.limits = ClientLimits(config, clock, clients, replies, forwarding)
@@ -129,7 +129,9 @@ class ReplicaState:
         self.scripts.long_steps.turn()
         self.log.tick()
         self.forwarding.follow()
-        self._resuming.turn()
+        if self._resuming.has_undecided:
+            self.admission.deadlines.note_stall()
+            self._resuming.turn()
         self.batches.log_lag()
         self.batches.force_expiry()
         self.eviction.turn()

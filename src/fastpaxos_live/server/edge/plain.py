@@ -361,6 +361,12 @@ class Connection(asyncio.Protocol, ABC):
             self.task.cancel()
 
 
+def _has_fin(file: int) -> bool:
+    poll = select.poll()
+    poll.register(file, select.POLLRDHUP)
+    return bool(poll.poll(0))
+
+
 class Client(Connection):
     """A connection of a client."""
 
@@ -390,6 +396,8 @@ class Client(Connection):
     def take(self, data: bytes) -> None:
         if not self.edge.halted and not self.closing and not self._lost:
             self.edge.touch()
+            if _has_fin(self.file):  # the transport would report it only after these requests have begun
+                self.hung_up()
             self.edge.replica.feed_client(self.conn, data)
             self._apply_backpressure()
 

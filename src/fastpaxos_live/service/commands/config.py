@@ -98,7 +98,7 @@ class ConfigCommands:
         logged = {name: value for name, value in changed.items() if name in OF_CELL}
         own = {name: value for name, value in changed.items() if name not in logged}
         if logged:
-            await self._cell.require_level(request, _level_of(logged))
+            await self._admit(request, logged)
             await request.shield(self._change(request.client.login, logged, (), own))
         else:
             self._settings.change(own)
@@ -137,7 +137,7 @@ class ConfigCommands:
         if not seconds.isdigit() or len(seconds) > len(str(SECONDS_MAX)) or int(seconds) > SECONDS_MAX:
             raise CommandError(f"ERR a trial lasts 0 to {SECONDS_MAX} whole seconds")
         tried = self._parsed(request, request.args[3:], tried_named)
-        await self._cell.require_level(request, _level_of(tried))
+        await self._admit(request, tried)
         await request.shield(self._try(request.client.login, tried, int(seconds)))
         return OK
 
@@ -157,7 +157,7 @@ class ConfigCommands:
         return await self._change_for_operator(request, {}, _names(request.args[2:], setting_named))
 
     async def _change_for_operator(self, request: Request, changed: dict[str, str], reset: Collection[str]) -> object:
-        await self._cell.require_level(request, _level_of(changed))
+        await self._admit(request, changed)
         await request.shield(self._change(request.client.login, changed, reset, {}))
         return OK
 
@@ -167,6 +167,10 @@ class ConfigCommands:
             self._host.runtime.log.warning("an empty size counts as 0", name=name, client=request.client.address)
 
     # --- changes in the log
+    async def _admit(self, request: Request, changed: dict[str, str]) -> None:
+        await self._cell.require_level(request, _level_of(changed))
+        self._table.refuse_given_up(request.client)
+
     async def _change(self, login: int, changed: dict[str, str], reset: Collection[str], own: dict[str, str]) -> None:
         # Logs a change. If that succeeds, the values in `own` come into force at this replica.
         await self._table.store(login, USERS_SETTINGS, partial(self._edit, changed, reset))

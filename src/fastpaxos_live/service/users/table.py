@@ -11,6 +11,7 @@ from ...codec.users import request_of
 from ...interfaces import ReplicaDriver
 from ...spec.errors import ERR_USERS_BUSY, ERR_USERS_SIZE
 from ...spec.rights import USERS_BYTES_MAX
+from ..clients import Client
 from ..reply import CommandError
 from ..waiting import Conditions, Future, Lock
 from .book import BadRule, Book
@@ -26,6 +27,7 @@ STORED = b"*1\r\n:1\r\n"
 OUTDATED = b"*1\r\n:0\r\n"
 ABORTED = "EXECABORT Transaction discarded because of: "
 LOST = "UNKNOWN the connection broke, it is not known whether this was done"
+GIVEN_UP = "TRYAGAIN the client hung up during an outage, nothing was done"
 CROWDED = "TRYAGAIN users or settings were changed at another replica meanwhile, nothing was done"
 
 Send = Callable[[int, bytes, Callable[[bytes], None]], None]
@@ -41,6 +43,11 @@ class UserTable:
         self._conditions = conditions
         self._send = send
         self._lock = Lock()
+
+    def refuse_given_up(self, client: Client) -> None:
+        """Raise CommandError if the core would refuse a write of this client: it can't tell whose table it gets."""
+        if client.is_open and self._replica.is_given_up(client.conn):
+            raise CommandError(GIVEN_UP)
 
     def is_busy(self) -> bool:
         """Return whether a change is under way."""

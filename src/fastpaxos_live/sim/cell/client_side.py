@@ -6,6 +6,7 @@ from typing import Protocol
 from ...host.lingering import Lingering
 from ...interfaces import COMPLAINTS
 from ...service.service import Service
+from ...spec.types.blocking import UNBLOCK_HUNG_UP
 from ..checks import trace as t
 from ..checks.invariants import Violation
 from .effort import Effort
@@ -31,7 +32,7 @@ class ClientSide:
     def __init__(self, world: Cell, node: Serving, outbound: Outbound) -> None:
         self._world, self._node, self._outbound = world, node, outbound
         self.links: dict[int, Link] = {}
-        self.stopped: dict[int, list[bytes]] = {}  # client id -> data that arrives while the replica refuses it
+        self.stopped: dict[int, list[bytes | None]] = {}  # client id -> what arrives while the replica refuses it
         self.undrained: dict[int, Link] = {}  # have output, or are to be closed, and a full window
         self.drainable: list[int] = []  # their windows have opened again
         self._lingering = Lingering(lambda: world.now / 1e6, lambda: CLIENTS_MAX - len(self.links))
@@ -56,8 +57,8 @@ class ClientSide:
             client.readonly = link.redirect and link.client.id % 2 == 1
             node.service.clients.update_core(client)
 
-    def on_data(self, link: Link, data: bytes) -> None:
-        """Feed the bytes of a client, or keep them until the replica wants more."""
+    def on_data(self, link: Link, data: bytes | None) -> None:
+        """Feed the bytes of a client, or their end, or keep them until the replica wants more."""
         node = self._node
         if link.ended:
             self._lingering.trim()  # in place of a timer: only input shows that a socket is closed
@@ -66,10 +67,15 @@ class ClientSide:
             return
         if self.links.get(link.id) is not link:
             return
+        if link.has_fin:
+            node.replica.unblock_client(link.id, UNBLOCK_HUNG_UP)
         if link.id in self.stopped or not node.replica.wants_client(link.id):
             self.stopped.setdefault(link.id, []).append(data)
             return
-        node.note(self._world.now, node.id, t.FEED_CLIENT, link.id, 0, data)
+        node.note(self._world.now, node.id, t.FEED_CLIENT, link.id, 0, data or b"")
+        if data is None:
+            node.replica.end_client(link.id)
+            return
         node.effort.feed(len(data))
         node.replica.feed_client(link.id, data)
 

@@ -104,6 +104,7 @@ class Link:
         self.arrival_down = 0
         self.lost = False  # an outcome is unknown: only the end may follow
         self.ended = False  # the replica wants to close it
+        self.has_fin = False  # that of the client has arrived, perhaps behind input that is not read yet
         self.unsent = False  # forwarded requests may never have left: the connection was full when it broke
         # The node's socket
         self.has_unread_input = False  # since the replica has ended the connection
@@ -169,6 +170,16 @@ class Link:
             data = data[cut:]
         if data:
             self.post("feed_client", self, data)
+
+    def send_fin(self, then: Callable[[], None]) -> None:
+        """End the input, as a client's close does; call `then` when the FIN has reached the node's kernel."""
+
+        def arrive() -> None:
+            self.has_fin = True
+            then()
+
+        self.post("feed_client", self, None)
+        self.client.world.at(self.arrival_up, arrive)
 
     # --- towards the client
     def deliver(self, data: bytes) -> None:

@@ -5,6 +5,7 @@ from functools import partial
 from random import Random
 from typing import TYPE_CHECKING
 
+from ..load.clients import Client
 from .context import Fault, FaultContext, both_ways
 
 if TYPE_CHECKING:
@@ -13,6 +14,8 @@ if TYPE_CHECKING:
 WALL_JUMPS_MS = (-3_600_000, -5_000, -100, 100, 5_000, 3_600_000)
 DAY_MS = 86_400_000
 WRONG_MS = (DAY_MS, 400 * DAY_MS, 19_600 * DAY_MS)  # a wrong day, a wrong year, or a clock that begins at 1970 again
+STALL_MARGIN = 1.2  # over the election timeout, for clocks that drift
+GIVES_UP = 0.7  # of the clients that wait at a paused replica
 MAJORITY_WRONG = 0.1  # of the runs with clocks wrong by days: any replica may be hit
 
 
@@ -111,13 +114,30 @@ def _bounce(ctx: FaultContext, node: Node) -> None:
 
 
 def pause(ctx: FaultContext) -> str | None:
-    """Pause a process between two turns."""
+    """Pause a process between two turns. If that outlasts its election timeout, its clients may give up."""
     node = ctx.target()
     if node.replica is None:
         return None
-    time = ctx.leases(0.2, 2.5)
+    world, time = ctx.world, ctx.leases(0.2, 2.5)
+    stall_us = int(STALL_MARGIN * max(node.lease_us, world.plan.patience_us * node.settings.lease_percent // 100))
+    if time > stall_us and world.now >= node.paused_until and not node.turns.in_turn:
+        world.after(ctx.random.randint(stall_us, time), _give_up, ctx, node, node.boots, world.now)
     node.pause(time)
     return f"replica {node.id} for {time} us"
+
+
+def _give_up(ctx: FaultContext, node: Node, boots: int, since: int) -> None:
+    def is_paused() -> bool:
+        return node.boots == boots and node.replica is not None and ctx.world.now < node.paused_until
+
+    def is_stalled() -> bool:  # a master that remains the master may do the writes
+        epochs = [each.replica.status()["epoch"] for each in ctx.nodes() if each.replica is not None]
+        return is_paused() and (not node.serving or max(epochs, default=0) > node.replica.status()["epoch"])
+
+    for link in node.links.values() if is_paused() and ctx.world.faulty else ():
+        client = link.client
+        if isinstance(client, Client) and client.link is link and client.asked and ctx.random.random() < GIVES_UP:
+            client.give_up(since, is_stalled)
 
 
 def vm_pause(ctx: FaultContext) -> str | None:

@@ -17,7 +17,7 @@ count as not done, and the check of the history fails if the log has one of them
 
 from bisect import bisect
 from collections import deque
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from itertools import accumulate
 from random import Random
 from typing import TYPE_CHECKING, Any
@@ -374,6 +374,21 @@ class Client:
                 check_unnoticed(self.world, self.link, "no reply in time")
             self._next_node()
             self._leave()
+
+    def give_up(self, since: int, is_stalled: Callable[[], bool]) -> None:
+        """Close the connection to a replica that has been paused since then, as a client with a short timeout does.
+
+        If `is_stalled` when the FIN arrives, the replica must begin none of the writes that were sent meanwhile.
+        """
+        unread = [request for request in self.asked if request.asked > since]
+
+        def forbid() -> None:
+            for request in unread if is_stalled() else ():
+                request.failed = True
+
+        self.link.send_fin(forbid)
+        self._next_node()
+        self._leave(closed=True)
 
     def _next_node(self) -> None:
         self.at_node = self.world.members.contact_after(self.at_node + 1) - 1
