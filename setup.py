@@ -414,7 +414,6 @@ def bench_extensions() -> list[Extension]:
 def wanted() -> list[str]:
     """Return the keys of the extensions to build."""
     names = os.environ.get("FPL_EXTENSIONS", "").replace(",", " ").split()
-    names = ["core" if name == "probe" else name for name in names]  # which contains it
     names += ["pushes", "dumps", "embed", "relay", "proxy"] * ("core" in names)  # they go with that core
     if unknown := set(names) - {*EXTENSIONS, "none"}:
         sys.exit(f"FPL_EXTENSIONS: there is no extension {min(unknown)}; there are: {', '.join(EXTENSIONS)}")

@@ -9,8 +9,8 @@ from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from typing import Any
 
-from fastpaxos_live.ops.profile.labels import stage_label
 from fastpaxos_live.ops.words import size_text
+from fastpaxos_live.server.edge.stages import stage_label
 
 from . import curves as curves_of
 from . import latencies, leases, likeness, paper, seconds

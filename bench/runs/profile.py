@@ -21,7 +21,6 @@ from fastpaxos_live.ops.errors import CommandFailed
 from fastpaxos_live.ops.profile import sampling, viewer
 from fastpaxos_live.ops.profile.counters import Delayed
 from fastpaxos_live.ops.profile.flame import Node
-from fastpaxos_live.ops.profile.labels import function_label, kind_label
 from fastpaxos_live.ops.profile.measure import is_master, measure, summary, work_summary
 from fastpaxos_live.ops.profile.sampling import Sampled, Sampler
 from fastpaxos_live.server.admin.work import script_row
@@ -200,7 +199,7 @@ def _details(result: dict[str, Any]) -> Parts:
     yield stages.stages_table(f"the master's loop: {result['settings']['row']}", result["rows"])
     table = Table.headed("the most samples", "function", "part", "own share")
     for row in result["functions"]:
-        table.add_row(function_label(row["function"]), kind_label(row["part"]), f"{row['share']:.1%}")
+        table.add_row(row["function"], row["part"], f"{row['share']:.1%}")
     yield from (table, *result["notes"])
 
 

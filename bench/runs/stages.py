@@ -7,9 +7,8 @@ import rich.table
 from rich.console import Console
 
 from fastpaxos_live.ops.errors import CommandFailed
-from fastpaxos_live.ops.profile.labels import stage_label
 from fastpaxos_live.ops.profile.measure import loaded_cell, measure
-from fastpaxos_live.server.edge.stages import DOES
+from fastpaxos_live.server.edge.stages import DOES, stage_label
 
 from ..load.errors import LoadError
 from ..load.measuring import Steps

@@ -20,9 +20,8 @@ from rich.console import Console
 from tests.kit import ROOT
 
 from fastpaxos_live import busy_machine
-from fastpaxos_live.ops.profile.labels import stage_label
 from fastpaxos_live.server.admin.work import KINDS
-from fastpaxos_live.server.edge.stages import DOES
+from fastpaxos_live.server.edge.stages import DOES, stage_label
 
 pytest.importorskip("matplotlib")
 

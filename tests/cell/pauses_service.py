@@ -242,7 +242,7 @@ class Run:
             infos = [await site.info(replica) for replica in site.replicas]
             if not all(infos) or len({info["instance_applied"] for info in infos}) > 1:
                 return False
-            return len({info["state_sum"] for info in infos if "witness" not in info}) == 1
+            return len({info["state_checksum"] for info in infos if "witness" not in info}) == 1
 
         await site.until(are_equal, "replicas with equal states")
 

@@ -118,7 +118,7 @@ def live_cell(directory, *, is_managed):
 
 def state_of(live):
     live.check_alive()
-    fields = "operations_applied", "state_sum", "master", "epoch", "generation", "run_id"
+    fields = "operations_applied", "state_checksum", "master", "epoch", "generation", "run_id"
     infos = [
         {name: value for name, value in live.info(i).items() if name in fields or name.startswith("member")}
         for i in live.ids]

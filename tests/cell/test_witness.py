@@ -77,7 +77,7 @@ def test_a_witness_shows_no_checksum_of_the_state(shared):
     for i in shared.ids:
         with urlopen(f"http://{HOST}:{shared.admin_ports[i]}/status") as reply:
             for fields in (shared.info(i), json.load(reply)):
-                assert ("state_checksum" in fields) == ("state_sum" in fields) == (i != W)
+                assert ("state_checksum" in fields) == (i != W)
 
 
 def test_lists_for_clients_omit_the_witness_and_it_is_a_sentinel(shared):

@@ -37,8 +37,8 @@ def test_sleeping_threads_and_the_start_are_left_out():
     root, waits = flame.fold(RAW)
     assert (root.samples, waits) == (100, 100)
     assert set(paths(root)) == {
-        ("edge", "edge", 90), ("edge;send", "system", 50), ("edge;log_fed", "core", 40),
-        ("edge;log_fed;paxos_apply_chosen", "core", 40), ("event loop", "Python", 10),
+        ("compiled loop", "server", 90), ("compiled loop;send", "system", 50), ("compiled loop;log_fed", "core", 40),
+        ("compiled loop;log_fed;paxos_apply_chosen", "core", 40), ("event loop", "Python", 10),
         ("event loop;tick.<locals>.<lambda>", "Python", 9),
     }  # fmt: skip
 
@@ -75,7 +75,8 @@ def test_the_stacks_of_perf_have_plain_names_and_the_log_writer():
     """
     perf.fold(script, 7, root := flame.Node())
     assert root.samples == 3 and {path for path in paths(root) if ";" in path[0]} == {
-        ("edge;replica_run", "core", 1), ("event loop;Replica.memory", "core", 1), ("log writer;pwrite", "system", 1),
+        ("compiled loop;replica_run", "core", 1), ("event loop;Replica.memory", "core", 1),
+        ("log writer;pwrite", "system", 1),
     }  # fmt: skip
 
 
@@ -84,7 +85,7 @@ def test_speedscope_gets_each_sample_of_all_parts_once():
     (profile,), frames = found["profiles"], found["shared"]["frames"]
     names = [";".join(frames[at]["name"] for at in stack) for stack in profile["samples"]]
     assert profile["endValue"] == 200 and dict(zip(names, profile["weights"], strict=True)) == {
-        "edge;send": 100, "edge;log_fed;paxos_apply_chosen": 80, "event loop": 2,
+        "compiled loop;send": 100, "compiled loop;log_fed;paxos_apply_chosen": 80, "event loop": 2,
         "event loop;tick.<locals>.<lambda>": 18,
     }  # fmt: skip
 

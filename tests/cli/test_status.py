@@ -35,12 +35,12 @@ def info(i: int, role: str = "replica", **changes: object) -> Info:
         "serving": int(role == "master"), "voting": 1, "incarnation": 1, "process_id": 100 + i, "epoch": 2,
         "sequence_number": 33619969, "instance_committed": 10, "instance_applied": 9,
         "lease_ms_left": 0, "operations_applied": 5, "reads_answered": 2, "uptime_in_seconds": 18,
-        "failures_tolerated": "unknown", "heard": "unknown", "used_memory": 3 << 19,
+        "failures_tolerated": "unknown", "active_replicas": "unknown", "used_memory": 3 << 19,
         "fastpaxos_version": __version__, "level": LEVEL_MAX, "level_needed": LEVEL_MAX, "level_supported": LEVEL_MAX,
         "db0": "keys=1200,expires=0", "db3": "keys=34,expires=0",
     }  # fmt: skip
     if role == "master":
-        fields |= {"failures_tolerated": 1, "heard": "r1,r2,r3", "lease_ms_left": 400}
+        fields |= {"failures_tolerated": 1, "active_replicas": "r1,r2,r3", "lease_ms_left": 400}
     return {**fields, **changes}
 
 
@@ -131,9 +131,10 @@ def test_of_two_masters_the_later_one_counts() -> None:
 
 
 def test_names_that_look_like_numbers_stay_names() -> None:
-    text = b"# Cell\r\ncell:2.10\r\nreplica:007\r\nheard:01,1_0\r\nepoch:12\r\nmember1:name=1.10,client=h:1\r\n"
-    member = {"name": "1.10", "client": "h:1"}
-    assert parse_info(text) == {"cell": "2.10", "replica": "007", "heard": "01,1_0", "epoch": 12, "member1": member}
+    text = b"# Cell\r\ncell:2.10\r\nreplica:007\r\nactive_replicas:01,1_0\r\nepoch:12\r\n"
+    text += b"member1:name=1.10,client=h:1\r\n"
+    names = {"cell": "2.10", "replica": "007", "active_replicas": "01,1_0"}
+    assert parse_info(text) == names | {"epoch": 12, "member1": {"name": "1.10", "client": "h:1"}}
 
 
 def test_members_as_a_replica_names_them() -> None:
@@ -361,7 +362,8 @@ def test_a_cell_that_answers_only_at_other_addresses_is_not_just_down() -> None:
 
 # --- the style, and the lines of `up`
 def without_r3(**master: object) -> dict[str, Any]:
-    fields = NEW | {"failures_tolerated": 0, "heard": "r1,r2"} | cause("missing", "problem", "r3", "r3 has been away")
+    fields = NEW | {"failures_tolerated": 0, "active_replicas": "r1,r2"}
+    fields |= cause("missing", "problem", "r3", "r3 has been away")
     return report("test", MEMBERS, [info(1, "master", **fields | master), info(2, **NEW), None])
 
 

@@ -5,12 +5,12 @@ from tests.kit.hand import CELL_ID, config
 
 from fastpaxos_live import _core
 from fastpaxos_live.codec.frames import Member, members_encode
-from fastpaxos_live.peers.handshake import LEVEL_1_TERMS, Greeter, Hello, Refused, Terms, hello_frame
+from fastpaxos_live.peers.handshake import Greeter, Hello, Refused, Terms, hello_frame
 from fastpaxos_live.peers.lineage import RANDOM_BITS
 from fastpaxos_live.peers.notes import Forgotten, Notes, Past
 from fastpaxos_live.sim.cell.handshake import feed_whole
 from fastpaxos_live.spec.formats import FIRST_FOUNDING
-from fastpaxos_live.spec.levels import LEVEL_MAX, LEVEL_MIN
+from fastpaxos_live.spec.levels import LEVEL_MAX
 
 TERMS = Terms(CELL_ID, ("r1", "r2", "r3"), bytes(32), {})
 RESTORED = 5 << RANDOM_BITS
@@ -97,20 +97,12 @@ def test_the_line_with_the_level_has_the_name_that_the_last_release_reads(foundi
     assert (b"\nlevel=3\n" in hello_frame(hello, bytes(32), b"", b"")) == is_stated
 
 
-def test_the_terms_that_the_last_release_demands_are_sent_and_not_demanded():
+def test_terms_that_only_the_last_release_states_are_ignored():
     first, second = Side(1, 1), Side(2, 1)
-    assert LEVEL_1_TERMS.items() <= first.greeter._own_hello().settings.items()
-    second.greeter.accept(first.greeter._own_hello()._replace(settings=TERMS.said(), called=2, counter=1))
+    settings = TERMS.said() | {"frame_version": "1", "rules": "1"}
+    second.greeter.accept(first.greeter._own_hello()._replace(settings=settings, called=2, counter=1))
 
 
-@pytest.mark.parametrize(
-    ("own", "peer", "is_refused"),
-    [
-        (0, {"level": 5, "program": 5}, True), (0, {"level": 5, "program": LEVEL_MIN}, True),
-        (0, {"level": 5, "program": LEVEL_MAX}, False), (0, {"program": LEVEL_MIN}, False),
-        (LEVEL_MIN, {"level": 5, "program": LEVEL_MIN}, False),  # it only lags
-    ],
-)
 def test_a_disk_that_has_not_risen_joins_no_cell_that_an_older_program_keeps_low(own, peer, is_refused):
     verdict, _ = meet(Side(1, own, program=LEVEL_MAX), Side(2, **peer))
     assert ("stop all replicas" in verdict) if is_refused else not verdict

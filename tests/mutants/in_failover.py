@@ -31,5 +31,5 @@ MUTANTS = (
         "            self.note_death(id, 0)\n", "failover"),
     Mutant(
         "a write that was given up is begun", "reference/replica/deadlines",
-        "return client.doubted_in > 0 and not", "return False and not", "pauses"),
+        "return client.doubted_in > 0 and not", "return False and not", "open_loop"),
 )

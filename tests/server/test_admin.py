@@ -98,7 +98,7 @@ def test_what_is_answered() -> None:
     async def test(served: Served) -> None:
         status, body = await served.get("/status")
         assert (status, json.loads(body)["replica"], json.loads(body)["master"]) == (200, "r1", None)
-        assert json.loads(body)["instance_compacted"] == json.loads(body)["log_begins"] == 12
+        assert json.loads(body)["instance_compacted"] == 12
         assert [json.loads(body)[key] for key in ("level", "level_needed", "level_supported")] == [7, 7, 8]
         status, body = await served.get("/profile?x=1")
         assert (status, json.loads(body)["rounds"], json.loads(body)["operations"]) == (200, 7, 11)

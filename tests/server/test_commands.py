@@ -356,7 +356,8 @@ def info_fields(status: Status, replicas: int, *sections: str, saving: Saving | 
 
 def test_info_does_not_show_the_sum_of_the_state() -> None:
     """A client could compare it before and after a write, and compute the seed of all hashes."""
-    shown = {total: info_fields({**STATUS, "state_sum": total}, 3, "replica")["state_sum"] for total in (0, 99, 100)}
+    shown = {total: info_fields({**STATUS, "state_sum": total}, 3, "replica") for total in (0, 99, 100)}
+    shown = {total: fields["state_checksum"] for total, fields in shown.items()}
     assert shown[0] == "0" and len({*shown.values(), "99", "100"}) == 5
 
 

@@ -7,7 +7,6 @@ import pytest
 
 from fastpaxos_live.codec.frames import frame_decode, frame_encode
 from fastpaxos_live.peers.handshake import (
-    LEVEL_1_TERMS,
     NONCE_BYTES,
     SECRET_BYTES,
     TEXT_BYTES_MAX,
@@ -26,7 +25,7 @@ CELL = 0x1122334455667788
 SECRET = bytes(range(SECRET_BYTES))
 NAMES = ("first", "second", "third")
 TERMS = Terms(CELL, NAMES, handshake_key(CELL, SECRET), {"fsync": "always", "slots": "128"})
-CALL = Hello(CELL, 1, "first", 1, LEVEL_1_TERMS | TERMS.said(), channel=1, counter=(5 << 32) + 1, called=2)
+CALL = Hello(CELL, 1, "first", 1, TERMS.said(), channel=1, counter=(5 << 32) + 1, called=2)
 NONCES = [bytes([number]) * NONCE_BYTES for number in range(1, 20)]
 
 
@@ -71,8 +70,8 @@ def test_both_sides_learn_who_the_other_is(size: int) -> None:
     caller, called = pair(greeter(1), greeter(2))
     messages = talk(caller, called, size=size)
     assert [message[13] for message in messages] == [CHALLENGE, CHALLENGE, PROOF, HELLO, HELLO]
-    assert called.peer == Hello(CELL, 1, "first", 1, LEVEL_1_TERMS | TERMS.said(), channel=1, counter=7, called=2)
-    assert caller.peer == Hello(CELL, 2, "second", 1, LEVEL_1_TERMS | TERMS.said())
+    assert called.peer == Hello(CELL, 1, "first", 1, TERMS.said(), channel=1, counter=7, called=2)
+    assert caller.peer == Hello(CELL, 2, "second", 1, TERMS.said())
     assert caller.wanted == called.wanted == 0 and caller.proved and called.proved
     greeter(1).accept(caller.peer, dialled=2)
     greeter(2).accept(called.peer)

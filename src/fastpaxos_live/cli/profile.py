@@ -17,7 +17,6 @@ from ..ops import feedback
 from ..ops.errors import CommandFailed
 from ..ops.profile import perf, viewer
 from ..ops.profile.counters import Delayed
-from ..ops.profile.labels import stage_label
 from ..ops.profile.measure import (
     follower_process,
     is_master,
@@ -28,7 +27,7 @@ from ..ops.profile.measure import (
     work_summary,
 )
 from ..ops.profile.sampling import Sampler, find_py_spy, sample
-from ..server.edge.stages import DOES
+from ..server.edge.stages import DOES, stage_label
 from ..text import Address, escape
 from .choices import seconds_option
 from .output.style import Lines, bare_table, labelled

@@ -28,7 +28,7 @@ class ClusterState(NamedTuple):
 
 
 class MessageState(NamedTuple):
-    """What a master knows of its cell's messages. Below level 8 all is 0."""
+    """What a master knows of its cell's messages."""
 
     awaited: int  # the serial number of its last frame that needs receipts
     confirmed: int  # that of the last one that has them

@@ -104,7 +104,7 @@ def _functions(module: ModuleType) -> dict[str, FunctionType]:
     classes = [one for one in vars(module).values() if isinstance(one, type) and one.__module__ == module.__name__]
     members = [one for place in (module, *classes) for one in vars(place).values()]
     members += [one.fget for one in members if isinstance(one, property)]
-    functions = [unwrap(one) for one in members if isinstance(one, FunctionType)]  # former keywords wrap some
+    functions = [unwrap(one) for one in members if isinstance(one, FunctionType)]  # some have decorators
     return {one.__qualname__: one for one in functions if one.__module__ == module.__name__}
 
 

@@ -44,8 +44,6 @@ keys. The other lines are:
 * `level` (in force), `level_needed` and `level_max`. In a cell that began at level 3 or later, `level` is called
   `founded_level`.
 * `roll_call=1`: the sender only asks which release the other one runs.
-* `frame_version`, `log_version`, `snapshot_version`, `operations`, `frames`, `features` and `rules` have fixed values.
-  Release 0.7.0 requires them.
 """
 
 from collections.abc import Callable, Mapping
@@ -81,12 +79,6 @@ SECRET_BYTES = 32
 COUNTER_SHIFT = 32  # connection numbers count the process's starts above this bit, its connections below
 COUNTER_END = 1 << 63  # no directory is started that often; a larger number would lock out the real replica
 TEXT_BYTES_MAX = 4096 + LINES_BYTES_MAX  # of a HELLO: its name, settings and disk state, and the newest members
-
-LEVEL_1_TERMS = {
-    "frame_version": "1", "log_version": "1", "snapshot_version": "2", "operations": "52", "frames": "26",
-    "features": "3", "rules": "1",
-}
-"""Release 0.7.0 refuses a HELLO without these lines. This one sends them, and ignores them."""
 
 FSYNC_CURE = "the files must agree; `fastpaxos-live config set ADDRESS fsync POLICY` changes a running cell"
 FSYNC_LOGGED = "fsync_logged"  # in a HELLO: the log has the cell's policy, so the configured ones may differ
@@ -456,7 +448,7 @@ class Greeter:
 
     def _own_hello(self) -> Hello:
         terms = self._terms
-        lines = LEVEL_1_TERMS | terms.said() | self.tokens.lines
+        lines = terms.said() | self.tokens.lines
         lines |= {FSYNC_LOGGED: "1"} if self.is_fsync_logged() else {}
         hello = Hello(terms.cell_id, self._own, self._name, self._incarnation, lines, members=self._known())
         if self._roster is not None and hello.members is not None:

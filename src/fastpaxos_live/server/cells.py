@@ -5,6 +5,8 @@ import socket
 import ssl
 from collections.abc import Callable
 
+import hiredis
+
 from ..codec.reply import array, bulk
 from ..host.cluster.calls import NO_KEY, NOT_MASTER
 from ..spec.limits import FRAME_BYTES_MAX
@@ -15,6 +17,7 @@ from .tls.certificates import Certificates
 
 IDLE_S = 5.0  # after which a connection that nothing uses is closed
 _BUFFER_BYTES = 1 << 20
+_HEAD_BYTES_MAX = 32  # that RESP adds to a string
 
 _Line = tuple[asyncio.StreamReader, asyncio.StreamWriter]
 
@@ -106,16 +109,17 @@ class Lines:
 async def _exchange(line: _Line, *words: bytes) -> bytes:
     reader, writer = line
     writer.write(array([*map(bulk, words)]))
-    head = await reader.readline()
-    if not head.endswith(b"\r\n"):
-        raise EOFError
-    if head.startswith(b"-"):
-        raise _Refused(head[1:-2].decode(errors="replace"))
-    if head.startswith(b"+"):
-        return b""
-    if not head.startswith(b"$") or not 0 <= (size := int(head[1:])) <= FRAME_BYTES_MAX:
-        raise ValueError
-    return (await reader.readexactly(size + 2))[:-2]
+    parser, size = hiredis.Reader(protocolError=ValueError, replyError=_Refused), 0
+    while (reply := parser.gets()) is False:
+        if not (part := await reader.read(_BUFFER_BYTES)):
+            raise EOFError
+        # hiredis would make room for an array of any length.
+        if not size and part[0] not in b"+-$" or (size := size + len(part)) > FRAME_BYTES_MAX + _HEAD_BYTES_MAX:
+            raise ValueError
+        parser.feed(part)
+    if not isinstance(reply, bytes):
+        raise reply if isinstance(reply, _Refused) else ValueError
+    return reply
 
 
 def _reason(error: Exception) -> str:

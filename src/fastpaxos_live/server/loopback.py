@@ -4,6 +4,8 @@ import asyncio
 import socket
 from collections.abc import Callable
 
+import hiredis
+
 
 class Loopback:
     """Implements `System.send_own` by a pair of sockets, one of which the edge serves."""
@@ -23,7 +25,7 @@ class Loopback:
 
     async def _ask(self, login: int, request: bytes) -> bytes:
         loop = asyncio.get_running_loop()
-        reply = b""
+        reply, parser = b"", hiredis.Reader()
         try:
             ours, theirs = socket.socketpair(type=socket.SOCK_STREAM | socket.SOCK_NONBLOCK)
         except OSError as error:
@@ -36,10 +38,11 @@ class Loopback:
                 return f"-TRYAGAIN {error}, nothing was done".encode()
             try:
                 await loop.sock_sendall(ours, request)
-                while reply.count(b"\r\n") < 1 + reply.startswith(b"*"):
+                while parser.gets() is False:
                     if not (part := await loop.sock_recv(ours, 1024)):
                         return b""
                     reply += part
+                    parser.feed(part)
             except OSError:
                 return b""
         return reply

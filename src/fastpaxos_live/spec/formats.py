@@ -49,8 +49,8 @@ REJECT = 11
 RELEASE = 27
 """number of a reign that is over, commit, extra = the successor, which passes the frame on"""
 BUSY = 42
-"""number, sent = how long (us) the master or its followers may be silent for a long step, 0: it has ended. From
-level 8 on flags 1 = its request has run"""
+"""number, sent = how long (us) the master or its followers may be silent for a long step, 0: it has ended,
+flags 1 = its request has run"""
 GONE = 43
 """number of a reign whose process has died, extra = how long (us) a sub-lease of it may still last"""
 REJOIN = 22
@@ -81,7 +81,7 @@ instance = their count. They may come in parts: sent = bytes of the parts before
 flags also has 4 * the try of a blocking request, and is 2 less if the writes are to be marked; a StreamRecord then
 follows the last request. The database is that of the first request, and `FPL.ECHO` has one word: a byte for the
 database after it, and its reply. commit = the login of the connection, or 4: the payload ends with a LoginPair.
-From level 8 on, a marked stream's instance may also have STREAM_BACKED"""
+A marked stream's instance may also have STREAM_BACKED"""
 STREAM_REPLIES = 16
 """number = requests answered before, sent = bytes before, instance = requests whose replies end here, flags = 0, or
 1 + the reason why the stream ends, plus 128 if it is marked and no later request has begun, payload = replies
@@ -97,11 +97,11 @@ answered, payload = a MultiOp of these tests, or nothing if they are too long"""
 PUBLISHED = 40
 """number = the epoch of the master that publishes them, instance = counts these frames, payload = operations that
 publish. The count begins at 1 in each epoch, extra = the revision of the master's
-users, and a frame without operations repeats the last count. From level 8 on sent = the master's sequence number,
+users, and a frame without operations repeats the last count. sent = the master's sequence number,
 commit = its last instance applied, flags 1 = the next frame may go on with the same entry, and a PublishedRecord ends
 the payload"""
 RECEIPT = 48
-"""from level 8 on: number and instance = the epoch and `awaited` of a PUBLISHED, sent = the number that the sender has
+"""number and instance = the epoch and `awaited` of a PUBLISHED, sent = the number that the sender has
 durably promised, 0: none; after a crash, extra = the u16 of a PROMISE"""
 AUDIENCE = 41
 """instance = names a report of the sender's subscriptions, extra = the number of this part of it, sent
@@ -111,8 +111,8 @@ CLIENT_CONTROL = 45
 with an error, 3 kill it; in the answer 4 = that was not done, 5 = it was. sent = 0 only asks for a TCP ACK.
 sent = 6 asks for the named connections after the id in extra; 7 answers with some lines of CLIENT LIST, and with
 extra = the id after which to go on, or 0. For WAIT, 16 asks the master; 17 answers with extra = its last instance
-applied, payload = the last one on the disk of each voter that it hears, in 8 bytes. From level 8 on,
-for SYNC, 21 asks the master with extra = a round of confirmation, or 0; 22 answers with the round to ask for, and 23,
+applied, payload = the last one on the disk of each voter that it hears, in 8 bytes. For
+SYNC, 21 asks the master with extra = a round of confirmation, or 0; 22 answers with the round to ask for, and 23,
 once that is confirmed, with its last instance applied"""
 PAUSE = 28
 """number of a master that hands over, sent = when it first asked, extra = how long to pause (us), flags = 0 pause, 1 go

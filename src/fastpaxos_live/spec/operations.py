@@ -247,7 +247,6 @@ MULTIOP_PLAIN = 1  # MULTIOP: reply as EXEC does: only what the operations reply
 CATALOG_PUT = 0
 CATALOG_DELETE = 1
 CATALOG_CLEAR = 2
-# Release 0.7.0 also sets the flag 1 of SCRIPT, which has no effect.
 SCRIPT_CHANGES = 4  # it changes libraries, so its user needs the category "write"
 SCRIPT_READS = 8  # it is one of the _RO forms
 

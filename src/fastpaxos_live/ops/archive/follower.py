@@ -58,7 +58,8 @@ class Follower:
     def offers(self, committed: int) -> list[Offer]:
         """Return the replicas that have the log up to that instance, the best source first."""
         members = file_sources(master := self.master)
-        heard = [member for member in members if member.name in f"{master.get('heard')},{master['replica']}".split(",")]
+        active = f"{master.get('active_replicas')},{master['replica']}".split(",")
+        heard = [member for member in members if member.name in active]
         found = [(member, past_of(member, master, self.cell, TIMEOUT_S)) for member in heard]
         offers = [Offer(member, past) for member, past in found if isinstance(past, Past) and past.meta.generation]
         if current := [offer for offer in offers if offer.past.manifest.chosen >= committed]:

@@ -217,7 +217,7 @@ def replica_problems(member: Member, info: Info, master: Info | None) -> list[st
         lag = master["instance_committed"] - info["instance_applied"]
         if lag > LAG_INSTANCES:
             problems.append(f"{member.name} lags by {lag} instances")
-        if member.name not in master["heard"].split(","):
+        if member.name not in master["active_replicas"].split(","):
             problems.append(f"{master['replica']} gets no heartbeat replies from {member.name}")
     if str(info.get("not_ready_reason")).startswith(LOST):
         problems.append(f"{member.name} is not ready: {info['not_ready_reason']}")

@@ -44,7 +44,8 @@ def surveyed(survey: Survey) -> dict[str, Any]:
     """Return `report` for a running cell, with all that is known of the members that it shows as down."""
     cell, members, infos = survey.ask()
     result = report(cell, members, infos)
-    heard = next((str(info["heard"]) for info in infos if info and info["replica"] == result["master"]), "").split(",")
+    masters = (info for info in infos if info and info["replica"] == result["master"])
+    heard = next((str(info["active_replicas"]) for info in masters), "").split(",")
     for member, info, row in zip(members, infos, result["replicas"], strict=True):
         if row["role"] != "down":
             continue

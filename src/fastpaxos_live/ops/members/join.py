@@ -252,7 +252,7 @@ class Join:
         if not self.config and tables.get("limits", {}).get("retention_s") == 0:
             del tables["limits"]["retention_s"]  # a cell tells its defaults, too; this one would turn off `undo_s`
         if not self.config and tables["cell"].get("reads") == "lease":
-            del tables["cell"]["reads"]  # nobody has vouched for this machine's clocks; 0.7.0 told it as its default
+            del tables["cell"]["reads"]  # nobody has vouched for this machine's clocks
         tables["replica"] = [
             {"name": name, "data": str(NO_FILE / name), **{role: getattr(seat, role) for role in ROLES}}
             for name, seat in (told.seats | {self.name: own}).items()]

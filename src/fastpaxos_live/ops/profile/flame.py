@@ -10,11 +10,9 @@ from dataclasses import dataclass, field
 from html import escape
 from itertools import dropwhile
 
-from .labels import function_label, kind_label
-
 ROW = 18  # pixels
 HEAD_ROWS = 4
-COLOURS = {"core": "#f4a261", "edge": "#e9c46a", "Python": "#a7d3a6", "system": "#a9c9e8"}
+COLOURS = {"core": "#f4a261", "server": "#e9c46a", "Python": "#a7d3a6", "system": "#a9c9e8"}
 
 _FRAME = re.compile(r"(?P<name>.*?)(?: \((?P<file>[^()]*?)(?::\d+)?\))?", re.DOTALL)
 _DECORATION = re.compile(r"^_core_|\.(?:part|isra|constprop|cold|lto_priv)\b.*")  # of Cython and GCC
@@ -62,7 +60,7 @@ def _work(frames: list[str]) -> Iterator[tuple[str, str]]:
     # The edge's rounds, or else whatever of this package the event loop has called.
     rounds = [at for at, frame in enumerate(frames) if "_take_rounds " in frame]
     if rounds:
-        yield "edge", "edge"
+        yield "compiled loop", "server"
         frames = frames[rounds[-1] + 1 :]
     else:
         yield "event loop", "Python"
@@ -79,7 +77,7 @@ def _kind(name: str, file: str) -> str:
         return "Python"
     if name.startswith("_core_") or re.search(r"\b(_core|_lua)\b", file):
         return "core"
-    return "edge" if "_edge" in file else "system"
+    return "server" if "_edge" in file else "system"
 
 
 def draw(root: Node, waits: int, writer: Mapping[str, float]) -> str:
@@ -88,7 +86,7 @@ def draw(root: Node, waits: int, writer: Mapping[str, float]) -> str:
     parts = [
         _text(0, f"{worked} Callers are above. Point at a bar for its share."),
         _text(1, "Colours:"),
-        *(_bar(at * 0.06, 0.05, 1, kind_label(kind), kind, kind_label(kind)) for at, kind in enumerate(COLOURS, 1)),
+        *(_bar(at * 0.06, 0.05, 1, kind, kind, kind) for at, kind in enumerate(COLOURS, 1)),
         *_bars(root, 0.0, HEAD_ROWS - 1, root.samples),
     ]
     rows = HEAD_ROWS + root.depth()
@@ -105,8 +103,8 @@ def draw(root: Node, waits: int, writer: Mapping[str, float]) -> str:
 
 def _bars(node: Node, left: float, row: int, total: int) -> Iterator[str]:
     for (name, kind), child in sorted(node.children.items(), key=lambda item: -item[1].samples):
-        share, label = child.samples / total, function_label(name)
-        yield _bar(left, share, row, label, kind, f"{label}: {share:.1%} of the work, {child.samples:,} samples")
+        share = child.samples / total
+        yield _bar(left, share, row, name, kind, f"{name}: {share:.1%} of the work, {child.samples:,} samples")
         yield from _bars(child, left, row + 1, total)
         left += share
 

@@ -49,7 +49,7 @@ def _work(frames: list[tuple[str, str]], is_loop: bool) -> Iterator[tuple[str, s
     frames = [(name, file) for name, file in frames if ".ko" not in file]
     starts = [at for at, (name, _) in enumerate(frames) if "_take_rounds" in name or "_writer_main" in name]
     if starts:
-        yield "edge" if is_loop else "log writer", "edge"
+        yield "compiled loop" if is_loop else "log writer", "server"
         frames = frames[starts[-1] + 1 :]
     else:
         yield "event loop" if is_loop else "other threads", "Python"
@@ -60,7 +60,7 @@ def _work(frames: list[tuple[str, str]], is_loop: bool) -> Iterator[tuple[str, s
             frame = "interpreter", "Python"
         else:
             plain = re.sub(r"^([A-Z][A-Za-z]+)_\d*", r"\1.", _DECORATION.sub("", name)) if "__pyx_" in name else ""
-            kind = "edge" if file.startswith("_edge") else "core" if _OURS.match(file) else "system"
+            kind = "server" if file.startswith("_edge") else "core" if _OURS.match(file) else "system"
             frame = plain or (file if name == "[unknown]" else _DECORATION.sub("", name)), kind
         if frame != last:
             yield (last := frame)

@@ -8,7 +8,6 @@ from typing import Any
 
 from ..errors import CommandFailed
 from .flame import COLOURS, Node
-from .labels import function_label, kind_label
 
 PAGE_SUFFIXES = (".html", ".htm")
 SUFFIXES = (*PAGE_SUFFIXES, ".json")
@@ -61,11 +60,7 @@ def page(root: Node, title: str, notes: Sequence[str] = ()) -> str:
     """Return a page that loads nothing else, with the profile for speedscope in it."""
     from plotly.offline import get_plotlyjs
 
-    colours = {kind_label(kind): colour for kind, colour in COLOURS.items()}
-    profile = speedscope(root, title)
-    frames = profile["shared"]["frames"]  # programs read their names, and people the labels
-    labels = [{"name": function_label(frame["name"]), "file": kind_label(frame["file"])} for frame in frames]
-    data = {"profile": profile, "labels": labels, "notes": list(notes), "colours": colours}
+    data = {"profile": speedscope(root, title), "notes": list(notes), "colours": COLOURS}
     literal = json.dumps(data).replace("<", "\\u003c")  # no name ends the script
     template = Path(__file__).with_suffix(".html").read_text(encoding="utf-8")
     return template.replace("<script></script>", f"<script>{get_plotlyjs()}</script><script>DATA = {literal}</script>")

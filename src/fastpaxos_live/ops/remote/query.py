@@ -22,7 +22,7 @@ from .identity import is_older, stranger
 TIMEOUT_S = 2.0
 
 # INFO fields that are text even if they are digits
-NAMES = {"cell", "cell_id", "replica", "master", "active_replicas", "heard", "lagging", "connected_replicas"}
+NAMES = {"cell", "cell_id", "replica", "master", "active_replicas", "lagging", "connected_replicas"}
 NUMBER = re.compile("-?[0-9]+")
 RECORD = re.compile("(member|cause|reader)[0-9]+")  # INFO fields that consist of key=value
 ADMIN_URL = re.compile(r"\s*https?://([^/]*)(?:/status|/)?\s*", re.IGNORECASE)
@@ -328,7 +328,7 @@ def info_of(status: dict[str, Any]) -> Info:
     )  # fmt: skip
     info = {name: status[name] for name in same} | {
         "replica_role": status["role"],
-        "heard": ",".join(status["heard"]),
+        "active_replicas": ",".join(status["active_replicas"]),
         "lease_held": status["lease_us_left"] > 0,
         "lease_ms_left": status["lease_us_left"] // 1000,
         "operations_applied": status["operations"],

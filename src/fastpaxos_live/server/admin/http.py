@@ -31,7 +31,6 @@ from ...host.host import Host
 from ...host.saving import Saving
 from ...interfaces import ReplicaDriver
 from ...service.audit import Audit
-from ...service.info.sections import ALIASES
 from ...service.info.sections.cell import STANDINGS
 from ...service.info.view import View, assessment_of, state_checksum
 from ...service.readers import Readers
@@ -73,6 +72,10 @@ METHODS = ("GET", "HEAD", "OPTIONS")  # HAProxy checks with OPTIONS, so that has
 Answer = tuple[int, str]  # status and text; JSON if it begins with a brace or a bracket
 ALIVE: Answer = 200, "ok\n"  # always: a replica ends by itself whenever a restart helps, and a hung one can't answer
 FAILED: Answer = 500, "internal error\n"
+_NAMES_OF_INFO = {  # for keys of the core's status
+    "state_sum": "state_checksum", "state_doubted": "state_diverged_instance", "log_begins": "instance_compacted",
+    "clock_refused_ms": "clock_skew_ms", "snapshot_kept_percent": "snapshot_cow_percent",
+}  # fmt: skip
 
 
 class BadRequest(Exception):
@@ -436,13 +439,14 @@ class Admin(HttpServer):
         name_of, verdict = self.cell.name_of, assessment_of(status, self.cell, self.readiness.assess)
         replicas, reason, levels = self.cell.replicas, self.readiness.why_not(status), self.replica.levels()
         fields: dict[str, Any] = {
-            **status,
-            "state_sum": state_checksum(status),
+            **{_NAMES_OF_INFO.get(name, name): value for name, value in status.items()},
+            "state_checksum": state_checksum(status),
             "cell": self.cell.name,
             "replica": self.me.name,
             "master": name_of(status["master"]) if status["master"] else None,
             "last_master": name_of(status["last_master"]) if status["last_master"] else None,
-            "heard": [name_of(member) for member in status["heard"]],
+            # `status` of 0.8.0 reads the second name, also during an upgrade.
+            **dict.fromkeys(("active_replicas", "heard"), [name_of(member) for member in status["heard"]]),
             "followers": {name_of(id): what for id, what in status["followers"].items()},
             "linked": [name_of(id) for id in status["linked"]],
             "ready": not reason,
@@ -467,11 +471,11 @@ class Admin(HttpServer):
             "log_lines_dropped": lines_dropped(),
         }
         if self.me.witness:  # it has no state to compare, and no map of a cluster
-            del fields["state_sum"]
+            del fields["state_checksum"]
             fields |= {"witness": True, "copied_at": self.saving.last if self.saving.instance else None}
         elif self._view is not None and (self.cell.cluster or self.replica.cluster_map()):
             fields["cluster"] = cluster_status(self._view())
-        return fields | {name: fields[alias] for name, alias in ALIASES.items() if alias in fields}
+        return fields
 
 
 def response(

@@ -16,3 +16,8 @@ DOES = {  # what the loop does in each stage of a round, and in the parts of sta
     "scripts": "of that: running Lua",
 }
 LABELS = {"sort": "events", "turn": "propose"}  # what people read; JSON and metrics keep the names
+
+
+def stage_label(stage: str) -> str:
+    """Return what people read for a stage."""
+    return LABELS.get(stage, stage)

@@ -11,7 +11,6 @@ from ...host.cluster.agent import Agent
 from ...host.pushes.audience import STEP_NAMES
 from ...host.pushes.hub import Hub
 from ...interfaces import ReplicaDriver
-from ...spec.levels import LEVEL_SETTLING
 from ..arguments import SYNTAX, Args, c_text, option, parse_integer, parse_name
 from ..cell import Cell
 from ..clients import Client, Clients
@@ -79,7 +78,7 @@ class ConnectionCommands:
         if len(args) == 2 and option(args[1]) == b"FPL":
             return self._hints(client)
         if [*map(option, args[1:4])] == [b"FPL", b"EXEC"]:  # whether EXEC can be in a session, which any master settles
-            may = self._cell.level >= LEVEL_SETTLING and self._access.allowed(client.login, ["fpl.session"])
+            may = self._access.allowed(client.login, ["fpl.session"])
             return int(bool(may and self._replica.status()["serving"] and not self._replica.cluster_map()))
         if [*map(option, args[1:4])] == [b"FPL", b"DATA"]:
             if self._cell.me.witness and self._access.is_authenticated(client):

@@ -3,7 +3,6 @@
 from ...codec.reply import OK
 from ...host.context import Context
 from ...host.pushes.hub import Hub
-from ...spec.levels import LEVEL_SETTLING
 from ..cell import Cell
 from ..reply import LATER, CommandError, Encoded
 from ..request import Request
@@ -26,7 +25,7 @@ class ProxyCommands:
         self._access = access
 
     async def fpl_proxy_master(self, request: Request) -> object:
-        await self._cell.require_level(request, LEVEL_SETTLING)
+        await self._cell.require_level(request)
         if self._replica.cluster_map():
             raise CommandError("ERR this cell is a part of a cluster, and a proxy serves only a single cell")
         self._hub.history.keep_for(self._hub.outlets.of(request.client.conn, request.client.resp))

@@ -10,7 +10,6 @@ from ...host.context import Context
 from ...host.pushes.hub import Hub
 from ...host.runtime import Cancelled, sleep
 from ...host.saving import Saving
-from ...spec.levels import LEVEL_CONFIRM
 from ...spec.pushes import MARK_LISTENS
 from ..arguments import SYNTAX, c_text
 from ..clients import Clients
@@ -149,17 +148,15 @@ class SyncCommands:
     async def _current_instance(self) -> int | None:
         # Returns an instance up to which all acknowledged writes lie, by the word of a confirmed master.
         host, master, round = self._host, 0, 0
-        deadline, granted_us = host.now() + CATCH_UP_S, host.replica.status()["granted_us"]
+        deadline = host.now() + CATCH_UP_S
         while host.now() < deadline:
             status, answer = host.replica.status(), None
             master, round = status["master"], round * (status["master"] == master)  # a round belongs to one master
             if status["serving"]:
                 answer = self._tell_current(round)
-            elif master and host.replica.levels().current >= LEVEL_CONFIRM:
+            elif master:
                 with suppress(Unreachable):
                     answer = await self._peers.ask(master, ASK_CURRENT, round, ANSWER_S)
-            elif master and status["granted_us"] != granted_us:  # below that level, a heartbeat has to do
-                return status["instance_committed"] + status["instances_behind"]
             if answer is not None and answer.kind == CURRENT:
                 return answer.number
             round = answer.number if answer is not None else 0

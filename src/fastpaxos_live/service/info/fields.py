@@ -23,7 +23,6 @@ class Field(NamedTuple):
     name: str
     value: Callable[[View], object]  # None omits the field; a family returns the `Fields` of its members
     description: str
-    alias: str = ""  # a second name, which the manual does not show, and which ends with 0.9.0
     is_of_follower: bool = False  # the master omits the field
     metric: str = ""  # the name in /metrics, where times are seconds, and counters end with `_total`
     series: tuple[Series, ...] = ()
@@ -66,7 +65,7 @@ class _Form:
                 continue
             else:
                 shown = f"{{{at}}}"
-            lines += [f"{name}:{shown}\r\n" for name in (field.name, field.alias) if name]
+            lines.append(f"{field.name}:{shown}\r\n")
         return "".join(lines), families
 
 
@@ -91,6 +90,4 @@ class Section:
                 values |= value
             elif value is not None:
                 values[field.name] = value
-                if field.alias:
-                    values[field.alias] = value
         return values

@@ -35,7 +35,6 @@ SECTIONS = {
         replica_section,
     )
 }
-ALIASES = {field.name: field.alias for section in SECTIONS.values() for field in section.fields if field.alias}
 ALL = {"all", "everything"}
 NOT_BY_DEFAULT = {"commandstats", "latencystats"}
 

@@ -38,11 +38,16 @@ def _members(view: View) -> Fields:
     }
 
 
+def _active_replicas(view: View) -> Fields:
+    # `status` and the archiver of 0.8.0 read the second name, also during an upgrade.
+    return dict.fromkeys(("active_replicas", "heard"), names(view, view.status["heard"]) if view.is_master else UNKNOWN)
+
+
 def _readers(view: View) -> Fields:
     return {
         f"reader{number}": (
             f"host={who.host},user={quote(who.user[:64])},path={who.path},version={who.version},level={reader.level},"
-            f"idle={age_s},slowed=0"  # `upgrade` of 0.7.0 reads that key
+            f"idle={age_s}"
         )
         for number, (who, reader, age_s) in enumerate(view.readers.recent() if view.readers else (), 1)
     }
@@ -132,7 +137,6 @@ cell_section = Section(
         "fsync_may_lose",
         lambda v: MAY_LOSE[v.fsync.partition(":")[0]],
         "The acknowledged writes that may be lost under this policy.",
-        "fsync_gives_up",
     ),
     Field(
         "settings_of_cell",
@@ -203,9 +207,8 @@ cell_section = Section(
     ),
     Field(
         "active_replicas",
-        lambda v: names(v, v.status["heard"]) if v.is_master else UNKNOWN,
+        _active_replicas,
         "The master, and the followers that answered it within one lease. `unknown` except at the master.",
-        "heard",
     ),
     Field(
         "lagging",

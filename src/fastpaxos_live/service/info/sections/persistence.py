@@ -52,7 +52,6 @@ persistence_section = Section(
         "snapshot_cow_percent",
         lambda v: v.status["snapshot_kept_percent"],
         "Copy-on-write memory of the snapshot in progress, in percent of its budget.",
-        "snapshot_kept_percent",
     ),
     *constants(aof_enabled=1),
     Field("aof_rewrite_in_progress", lambda v: int(v.saving.busy), "1 while this replica takes a snapshot."),
@@ -78,7 +77,6 @@ persistence_section = Section(
         "instance_compacted",
         lambda v: v.status["log_begins"],
         "The log is compacted up to this entry; that part is only in snapshots.",
-        "log_begins",
     ),
     Field(
         "disk_full",

@@ -127,7 +127,6 @@ replica_section = Section(
         "clock_skew_ms",
         lambda v: v.status["clock_refused_ms"],
         "How far a voter's clock was ahead when this process last became master, if too far to be trusted; else 0.",
-        "clock_refused_ms",
         metric="fastpaxos_clock_skew_seconds",
     ),
     Field(
@@ -168,7 +167,6 @@ replica_section = Section(
         "state_checksum",
         lambda v: None if v.me.witness else state_checksum(v.status),
         "A checksum of the whole state; equal on all replicas after the same entry, and absent at a witness.",
-        "state_sum",
     ),
     Field(
         "states_compared",
@@ -179,7 +177,6 @@ replica_section = Section(
         "state_diverged_instance",
         lambda v: v.checks["doubted"],
         "Normally 0. Otherwise a peer's state differs after this entry, and no majority has settled which is right.",
-        "state_doubted",
         metric="fastpaxos_state_diverged_instance",
     ),
     Field(
