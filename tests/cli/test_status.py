@@ -108,12 +108,14 @@ def test_report_of_a_sound_cell() -> None:
 @pytest.mark.parametrize(
     ("infos", "words"),
     [
-        ((info(1, "master", failures_tolerated=0, heard="r1,r2"), info(2), None), ["r3 (127.0.0.1:7003)", "0 of 1"]),
+        ((info(1, "master", failures_tolerated=0, active_replicas="r1,r2"), info(2), None),
+         ["r3 (127.0.0.1:7003)", "0 of 1"]),
         ((info(1), info(2), info(3)), ["no master"]),
         ((info(1, "master"), info(2, voting=0), info(3)), ["r2 does not vote"]),
         ((info(1, "master"), info(2, voting=0, incarnation=0), info(3)), ["r2 is rebuilding", "90 %, 3 s left"]),
         ((info(1, "master", instance_committed=5000), info(2), info(3)), ["r2 lags by 4991 instances"]),
-        ((info(1, "master", heard="r1"), info(2), info(3)), ["r1 gets no heartbeat replies from r2", "from r3"]),
+        ((info(1, "master", active_replicas="r1"), info(2), info(3)),
+         ["r1 gets no heartbeat replies from r2", "from r3"]),
         ((info(1, "master"), info(3), info(3)), ["127.0.0.1:7002 is replica r3 of cell test, not r2"]),
         ((info(1, "master"), info(2, cell_id="0x2"), info(3)), ["r2 has a different cell id"]),
     ],
@@ -309,7 +311,7 @@ def test_the_doctor_passes_nothing_that_it_could_not_see() -> None:
 
 def test_a_learner_is_listed_and_neither_counts_nor_degrades() -> None:
     members = [*MEMBERS, Member("r4", Address("127.0.0.1", 7004), "p4", "a4", "learner")]
-    voters = [info(1, "master", **NEW, heard="r1,r2,r3,r4"), info(2, **NEW), info(3, **NEW)]
+    voters = [info(1, "master", **NEW, active_replicas="r1,r2,r3,r4"), info(2, **NEW), info(3, **NEW)]
     up, down = (report("test", members, [*voters, each]) for each in (info(4, **NEW, voting=0, incarnation=0), None))
     assert (up["failures_configured"], shown(up, 200)[-2].split()[2]) == (1, "learner")
     assert confirmed(told(), up)["health"] == confirmed(up, down)["health"] == "healthy"

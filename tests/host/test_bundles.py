@@ -9,12 +9,11 @@ from tests.kit.logs import Logs
 
 from fastpaxos_live.codec.frames import value_header
 from fastpaxos_live.disk.progress import BUNDLE
-from fastpaxos_live.embed import Ended, Fenced, Refused, Skipped
+from fastpaxos_live.embed import Ended, Fenced, Skipped
 from fastpaxos_live.embed._values import BUNDLE_BYTES_MAX, BUNDLE_VALUES_MAX
 from fastpaxos_live.embed.messages import HEAD
-from fastpaxos_live.embed.session import RAISE_MS
 from fastpaxos_live.spec.formats import ACCEPT, ACK, CONFIRMED, HEARTBEAT, OPERATIONS, STREAM_DATA
-from fastpaxos_live.spec.levels import LEVEL_MAX, LEVEL_MIN
+from fastpaxos_live.spec.levels import LEVEL_BUNDLES, LEVEL_MAX
 from fastpaxos_live.spec.limits import VALUE_BYTES_MAX
 
 
@@ -210,21 +209,14 @@ def test_a_late_answer_ends_no_later_barrier(core):
     assert not later.done()
 
 
-def test_barriers_and_epochs_wait_for_the_end_of_an_upgrade(core):
-    cell, master, follower, _ = led(core, level_max=LEVEL_MIN)
-    for me in cell.ids:
-        cell.stop(me)
-    cell.more["level_max"] = LEVEL_MAX
-    cell.start()
-    old = [cell.execute(follower, b"old %d" % number) for number in range(5)]
-    refused = [cell.barrier(follower), cell.barrier(master), cell.execute(follower, b"fenced", 1)]
-    cell.submit(follower, b"behind it")
+def test_the_values_of_an_old_log_keep_their_instances(core):
+    cell, _, follower, _ = led(core, level_max=LEVEL_BUNDLES - 1)
+    for number in range(6):
+        cell.submit(follower, b"old %d" % number)
     agree(cell, 6)
-    cell.run(RAISE_MS * 1000)
-    assert [result.result(0) for result in old] == [1, 2, 3, 4, 5] and len(entries(cell)) == 6
-    assert all(isinstance(one.exception(0), Refused) and "finish_upgrade" in str(one.exception()) for one in refused)
+    assert len(entries(cell)) == 6
     before = cell.seen[1]
-    cell.options = {"finishes_upgrade": True}
+    cell.more["level_max"] = LEVEL_MAX
     for me in cell.ids:
         cell.stop(me)
     cell.start()

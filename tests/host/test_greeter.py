@@ -10,7 +10,7 @@ from fastpaxos_live.peers.lineage import RANDOM_BITS
 from fastpaxos_live.peers.notes import Forgotten, Notes, Past
 from fastpaxos_live.sim.cell.handshake import feed_whole
 from fastpaxos_live.spec.formats import FIRST_FOUNDING
-from fastpaxos_live.spec.levels import LEVEL_MAX
+from fastpaxos_live.spec.levels import LEVEL_MAX, LEVEL_MIN
 
 TERMS = Terms(CELL_ID, ("r1", "r2", "r3"), bytes(32), {})
 RESTORED = 5 << RANDOM_BITS
@@ -103,6 +103,14 @@ def test_terms_that_only_the_last_release_states_are_ignored():
     second.greeter.accept(first.greeter._own_hello()._replace(settings=settings, called=2, counter=1))
 
 
+@pytest.mark.parametrize(
+    ("own", "peer", "is_refused"),
+    [
+        (0, {"level": 5, "program": 5}, True), (0, {"level": 5, "program": LEVEL_MIN}, True),
+        (0, {"level": 5, "program": LEVEL_MAX}, False), (0, {"program": LEVEL_MIN}, False),
+        (LEVEL_MIN, {"level": 5, "program": LEVEL_MIN}, False),  # it only lags
+    ],
+)
 def test_a_disk_that_has_not_risen_joins_no_cell_that_an_older_program_keeps_low(own, peer, is_refused):
     verdict, _ = meet(Side(1, own, program=LEVEL_MAX), Side(2, **peer))
     assert ("stop all replicas" in verdict) if is_refused else not verdict

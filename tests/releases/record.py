@@ -20,10 +20,11 @@ import full_cluster
 import full_history
 import full_large
 import full_pieces
+import full_witness
 from interface import program
 
 from fastpaxos_live.client import Client
-from fastpaxos_live.embed import Log
+from fastpaxos_live.embed import Fenced, Log
 from fastpaxos_live.testing import Cell, free_ports
 
 LIMITS = {"segment_bytes": 1 << 16}  # the smallest, so that a short log has several files
@@ -222,6 +223,57 @@ def store_large(directory):
     directory.with_suffix(".json").write_text(json.dumps(found))
 
 
+def store_witnessed(directory):
+    """Store a cell with a witness, whose one full replica lacks the last round, and its archive and backup."""
+    sessions = []
+    with full_witness.cell(directory) as cell:
+        with full_archive.archived(cell, directory.with_suffix(".archive")):
+            for round in range(3):
+                with cell.client(master := cell.master(), protocol=2, single_connection_client=True) as client:
+                    sessions.append(full_witness.write(client, round))
+                cell.wait_equal()
+                for i in cell.ids if round == 0 else ():
+                    with cell.client(i) as client:
+                        client.save()
+                if round == 0:  # the next epoch names the last message
+                    cell.kill(master)
+                    cell.master()
+                    cell.start(master)
+                    cell.wait_ready()
+                elif round == 1:
+                    cell.kill(lagging := 3 - master)
+        found = {"contents": full_cell.contents(cell, master, 1), "sessions": sessions, "lagging": lagging}
+        program("backup", f"127.0.0.1:{cell.ports[master]}", directory.with_suffix(".backup"))
+    for path in (cell.config, *map(cell.log, cell.ids)):
+        path.unlink()
+    directory.with_suffix(".json").write_text(json.dumps(found | {"time": int(time.time())}))
+
+
+def store_bundles(directory):
+    """Store values that share entries, some with an epoch and one that is fenced, around a snapshot."""
+    values, taken = [], []
+
+    def apply(instance, value):
+        values.append([instance, value.decode()])
+        if len(values) == 150:
+            taken.append(log.snapshot().taken(json.dumps(values).encode()))
+
+    log = Log({"a": f"127.0.0.1:{free_ports(1)[0]}"}, "a", directory, apply, on_snapshot=print, cell=77, new=True)
+    thread = threading.Thread(target=log.run)
+    thread.start()
+    log.barrier().result(60)
+    for round in range(3):
+        epoch = log.status().epoch
+        futures = [log.execute(f"{round}.{i}".encode(), epoch=epoch if i % 10 == 0 else None) for i in range(100)]
+        assert isinstance(log.execute(b"fenced", epoch=epoch + 1).exception(60), Fenced)
+        for future in (*futures, *taken):
+            future.result(60)
+    log.stop()
+    thread.join()
+    assert len(values) == 300
+    directory.with_suffix(".json").write_text(json.dumps(values))
+
+
 def store_embedded(directory):
     """Store the values 0 to 29, with snapshots of their list after 9 and 19."""
     values, taken = [], []
@@ -267,6 +319,8 @@ def main(name):
         store_history(stored / "history", stored / "one.backup", Path(temporary))
         store_archived(stored / "archived")
         store_pieces(stored / "pieces")
+        store_witnessed(stored / "witnessed")
+        store_bundles(stored / "bundles")
         pack(stored, out)
         store_large(large / "large")  # apart, so that only its test has to unpack it
         pack(large, out)

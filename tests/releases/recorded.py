@@ -10,6 +10,7 @@ FOLDER = Path(__file__).parent / "data"
 # Each level, with the release that froze it.
 RELEASED_LEVELS = {
     1: "11d03f4", 2: "bb7e9002", 3: "d5a4933f", 4: "9d05bfbe", 5: "619988f0", 6: "8b30e404", 7: "6d01ac90",
+    8: "396ff0b6",
 }  # fmt: skip
 RELEASES = [FOLDER / name for name in ("d43b661", *RELEASED_LEVELS.values())]  # the oldest first
 

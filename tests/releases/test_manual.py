@@ -11,14 +11,7 @@ from tests.kit import ROOT
 from tests.releases import interface
 from tests.releases.recorded import shown
 
-BREAKS = {
-    **{
-        f"flag fastpaxos-live sim --plan {name}": "former names of the simulator's plans"
-        for name in ("backups", "eager", "ends", "full")
-    },
-    'default cell.bootstrap "majority"': "A new cell begins only when all its replicas run",
-    'default cell.reads "lease"': "A majority confirms each read",
-}
+BREAKS: dict[str, str] = {}
 """Each line of the record that is broken on purpose, with words of its step under "Before you upgrade"."""
 
 

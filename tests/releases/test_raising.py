@@ -125,7 +125,7 @@ def test_a_replica_beside_older_peers_ends_and_its_release_starts_again(tmp_path
         cell.start(restarted)
         assert cell.wait_end(restarted) == os.EX_DATAERR and files_of(cell.data(restarted)) == before
         said = cell.log(restarted).read_text().splitlines()[-1]
-        assert "finish the upgrade with 0.7.0" in said and "stop all replicas" in said
+        assert "finish the upgrade with 0.8.0" in said and "stop all replicas" in said
         envs[restarted] = old
         cell.start(restarted)
         cell.client(cell.master()).set("again", 1)

@@ -147,7 +147,7 @@ class MixedCell(Cell):
     def wipe(self, i: int) -> None:
         """Let a replica rebuild from a snapshot of its peers."""
         incarnation, others = self.info(i)["incarnation"], set(self.ids) - {i}
-        self.until(lambda: all(self.info(other)["log_begins"] for other in others), "compacted logs")
+        self.until(lambda: all(self.info(other)["instance_compacted"] for other in others), "compacted logs")
         with self.without(i):
             shutil.rmtree(self.data(i))
         assert self.info(i)["incarnation"] > incarnation

@@ -8,7 +8,7 @@ from hashlib import sha1
 
 import pytest
 import redis
-from tests.releases import full_archive, full_cell, full_cluster, full_history, full_large, full_pieces
+from tests.releases import full_archive, full_cell, full_cluster, full_history, full_large, full_pieces, full_witness
 from tests.releases.interface import called
 from tests.releases.recorded import FOLDER, RELEASED_LEVELS, RELEASES, unpack
 
@@ -268,6 +268,56 @@ def test_a_cell_keeps_its_large_values(release, tmp_path, source):
     with cell:
         assert full_large.described(cell) == json.loads((tmp_path / "large.json").read_text())
     assert list(tmp_path.glob("*/r1/lost.*")) == []
+
+
+@pytest.mark.long(but=1)
+@since("396ff0b6")
+@pytest.mark.parametrize("source", ["directories", "backup", "archive"])
+def test_a_cell_with_a_witness_keeps_its_settled_numbers_and_its_long_transactions(stored, source):
+    found = json.loads((stored / "witnessed.json").read_text())
+    variables = full_history.clock_variables(stored, found["time"] + 30 - int(time.time()))
+    folder = stored / ("witnessed" if source == "directories" else "restored")
+    cell = full_witness.cell(folder, env=dict.fromkeys((1, 2, 3), variables), restarts=True)
+    for i in () if source == "directories" else cell.ids:
+        called("restore", stored / f"witnessed.{source}", "--config", cell.config, "--name", f"r{i}")
+    with cell:
+        assert cell.info(full_witness.WITNESS)["witness"]
+        assert full_cell.contents(cell, cell.master(), 1) == found["contents"]
+        with cell.client(cell.master(), protocol=2, single_connection_client=True) as client:
+            assert int(client.get("many")) == 2 * full_witness.PARTS + 1
+            assert all(full_witness.is_settled(client, one, 3, "INCR", "late") for one in found["sessions"])
+            full_witness.write(client, 3)
+        cell.wait_equal()
+    assert list(stored.glob("*/r*/lost.*")) == []
+
+
+@since("396ff0b6")
+def test_a_witness_gives_a_full_replica_the_writes_that_it_lacks(stored):
+    found = json.loads((stored / "witnessed.json").read_text())
+    cell = full_witness.cell(stored / "witnessed", restarts=True)
+    try:
+        cell.start(found["lagging"], full_witness.WITNESS)
+        assert full_cell.contents(cell, cell.master(), 1) == found["contents"]
+    finally:
+        cell.kill()
+
+
+@since("396ff0b6")
+def test_the_bundled_values_of_an_embedded_log_keep_their_instances(stored):
+    values = []
+    log = Log(
+        {"a": f"127.0.0.1:{free_ports(1)[0]}"}, "a", stored / "bundles",
+        lambda instance, value: values.append([instance, value.decode()]),
+        on_snapshot=lambda _, data: values.extend(json.load(data)), cell=77,
+    )  # fmt: skip
+    thread = threading.Thread(target=log.run)
+    thread.start()
+    try:
+        last = log.submit(b"last").result(60)
+    finally:
+        log.stop()
+        thread.join()
+    assert values == [*json.loads((stored / "bundles.json").read_text()), [last, "last"]]
 
 
 @since("11d03f4")

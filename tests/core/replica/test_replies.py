@@ -3,7 +3,7 @@
 import pytest
 from tests.kit.cells import Cell, bulk
 
-from fastpaxos_live.spec.levels import LEVEL_MIN
+from fastpaxos_live.spec.levels import LEVEL_CONFIRM
 from fastpaxos_live.testing import request
 
 MIB = 1 << 20
@@ -42,7 +42,7 @@ def test_a_reply_that_is_lost_with_the_lease_is_not_replaced_by_the_next_one(cor
 
 def test_a_stream_that_ends_with_something_owed_ends_its_client(core: str) -> None:
     """The master reads for a stream, and loses its mastership before the lease covers the read."""
-    cell, master, first, second = started(core, level_max=LEVEL_MIN)  # at which the follower does not confirm it
+    cell, master, first, second = started(core, level_max=LEVEL_CONFIRM - 1)  # the follower does not confirm it
     peers = [(master, first, 0), (master, second, 0), (first, master, 0), (second, master, 0)]
     cell.cut.update(peers)  # no heartbeats; requests and replies still pass
     cell.run(520)

@@ -146,7 +146,8 @@ class Messages:
         receipts.note_sent(log.applied(), self._epoch)
         frame = log.frame(
             PUBLISHED, number=self._epoch, instance=self.serial, extra=self.pushes.users_revision(),
-            sent=receipts.number, commit=log.applied(), flags=int(is_split), payload=payload)
+            sent=receipts.number, commit=log.applied(), flags=int(is_split), payload=payload,
+        )  # fmt: skip
         for peer in range(1, REPLICAS_MAX + 1):
             if log.is_open(peer, 1):
                 log.send(peer, 1, frame)
