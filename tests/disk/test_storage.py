@@ -241,6 +241,14 @@ def test_the_log_goes_on_without_descriptors(storage, tmp_path):
     assert storage.read(19 * SEGMENT, SEGMENT) == pattern(SEGMENT, 19)
 
 
+def test_files_are_listed_without_descriptors(storage):
+    """The watch over the files needs that, and stops the log while it can't check them."""
+    names = storage.directory.names()
+    with no_free_descriptors():
+        for _ in range(10):
+            assert storage.directory.names() == names
+
+
 def test_the_log_loses_no_descriptor_to_other_files_or_clients(storage, monkeypatch):
     """Another thread writes a small file for long, and the loop accepts a client whenever a file has been closed."""
     def close_and_accept(file):

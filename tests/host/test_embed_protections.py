@@ -1,9 +1,11 @@
 """What protects a replica protects a member of an embedded log."""
 
+import errno
 import os
 import shutil
 import stat
-from concurrent.futures import ThreadPoolExecutor
+from concurrent.futures import ThreadPoolExecutor, wait
+from dataclasses import replace
 from threading import Thread
 
 import pytest
@@ -14,6 +16,7 @@ from fastpaxos_live.disk.datadir import DataDirError
 from fastpaxos_live.disk.log_mark import LogMark
 from fastpaxos_live.disk.names import snapshot_name
 from fastpaxos_live.embed import Ended, Log, MustRebuild
+from fastpaxos_live.server.files import OsDirectory
 from fastpaxos_live.testing import WAIT_S, wait_until
 
 PUBLIC = "192.0.2.1:7301"  # nothing binds or dials it
@@ -176,3 +179,20 @@ def test_with_sync_mark_no_value_comes_out_before_its_mark_is_synced(tmp_path, m
         log.stop()
         thread.join()
     assert len({*seen}) == 5
+
+
+def test_values_wait_while_the_files_cannot_be_checked(start, monkeypatch, caplog):
+    def refuse(_):
+        raise OSError(errno.ENOMEM, "Cannot allocate memory")
+
+    monkeypatch.setattr(embed.log, "LIMITS", replace(embed.log.LIMITS, files_check_s=0.02))
+    program = start(addresses("a"), "a", new=True)
+    program.submit("first")
+    with monkeypatch.context() as short:
+        short.setattr(OsDirectory, "is_at_path", refuse)
+        wait_until(lambda: "values wait" in caplog.text, "the refusal")
+        waiting = program.log.submit(b"second")
+        program.log.barrier().result(WAIT_S)
+        assert not wait([waiting], 0.2).done
+    waiting.result(WAIT_S)
+    assert program.state == ["first", "second"]

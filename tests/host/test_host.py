@@ -11,7 +11,6 @@ from fastpaxos_live.cores import load_core
 from fastpaxos_live.disk.datadir import read_meta
 from fastpaxos_live.disk.files import UNFINISHED
 from fastpaxos_live.host.rebuild import keep_notes
-from fastpaxos_live.host.transfers import Transfers
 from fastpaxos_live.peers.notes import Past
 from fastpaxos_live.sim.cell.disk import Disk
 from fastpaxos_live.sim.runs.plans import PLANS
@@ -43,28 +42,6 @@ def test_a_stop_during_a_snapshot_is_clean_and_leaves_no_file(seed):
     world.at(0, stop_during_a_snapshot)
     assert world.run().violation is None
     assert stops and stops == [(True, [])] * len(stops)
-
-
-def test_a_lack_of_threads_ends_no_task(monkeypatch):
-    """Without its tasks a replica would write no notes and fetch no snapshot for as long as it runs."""
-    def refuse(thread, job):
-        refused.append(job)
-        raise RuntimeError("can't start new thread")
-
-    written, asked, refused = [], [], []
-    replica = SimpleNamespace(lacks=lambda: asked.append(True))
-    data_dir = SimpleNamespace(
-        directory=Disk("disk", 512), meta=SimpleNamespace(cell_id=1), keep_notes=lambda *notes: written.append(notes))
-    bed, pasts = Bed(replica, data_dir), (Past(generation, (), 1, ()) for generation in count())
-    with monkeypatch.context() as patch:
-        patch.setattr(bed.runtime, "submit", refuse)
-        bed.context.spawn(keep_notes, bed.context, SimpleNamespace(past=pasts.__next__))
-        Transfers(bed.context).start()
-        bed.advance(1.5)
-    asked.clear()
-    bed.advance(2)
-    assert written and asked
-    assert len(refused) == 2 and not any(job.is_wanted for job in refused)  # a thread pool may have queued them
 
 
 def test_notes_that_cannot_be_written_are_logged_once_for_each_outage() -> None:

@@ -72,7 +72,7 @@ def test_what_a_callback_of_the_plain_edge_raises_ends_the_process() -> None:
 
 
 SPAN_ERRORS = [
-    (OSError(errno.ENOSPC, "no room"), 7), (OSError(errno.EMFILE, "no file"), 7), (RuntimeError("no thread"), 7),
+    (OSError(errno.ENOSPC, "no room"), 7), (OSError(errno.EMFILE, "no file"), 7),
     (OSError(errno.EIO, "no disk"), None), (ValueError("no sense"), None),
 ]  # fmt: skip
 

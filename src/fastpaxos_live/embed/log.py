@@ -264,7 +264,7 @@ class Log:
         self._wake(self._ended.set)
 
     def run(self) -> None:
-        """Be a member until `stop`. Raises RuntimeError if it is called a second time.
+        """Be a member until `stop`. Raises RuntimeError at a second call, or if the system refuses its threads.
 
         Raises the error that ended the member, with a text of one line: DataDirError, LostState, OSError, or Fatal,
         such as Removed, MustRebuild, Outnumbered or LevelUnsupported. Also raises the exceptions of the callbacks.
@@ -305,6 +305,7 @@ class Log:
         self._variables = copy_context()
         directory, runtime = KeptDirectory(me.data), AsyncioRuntime(str(me.data))
         try:
+            runtime.start_threads()
             known = None
             if self._joins and recall(directory, config.id, me.name) is None and not (known := await self._join()):
                 return

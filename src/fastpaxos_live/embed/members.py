@@ -16,6 +16,7 @@ from ..peers.handshake import Refused as NoPeer
 from ..peers.seats import Membership
 from ..server.loggers import log
 from ..server.peers.joining import hello_of
+from ..server.workers import Workers
 from ..text import Address
 from .messages import ABOUT_MEMBERS, HEAD
 
@@ -120,13 +121,13 @@ async def await_seat(
     name: str, peers: Iterable[Address], key: bytes, is_stopping: Callable[[], bool]
 ) -> Membership | None:
     """Ask these members until one of them lists `name`, and return the members; None if it must stop before."""
-    logged = set()
+    logged, loop, thread = set(), asyncio.get_running_loop(), Workers("join")
     while True:
         for peer in peers:
             if is_stopping():
                 return None
             try:
-                known = (await asyncio.to_thread(hello_of, peer, key)).members
+                known = (await loop.run_in_executor(thread, hello_of, peer, key)).members
             except (OSError, NoPeer) as error:
                 reason = str(error)
             else:

@@ -34,7 +34,7 @@ class BareHealer(Healer):
         try:
             if await self._cure.replace(damage):
                 return True
-        except OSError, MemoryError, RuntimeError:
+        except OSError, MemoryError:
             return None  # a lack of resources, which the next attempt may not meet
         if isinstance(damage, Lost):  # a start sees that by itself, and keeps a copy that has all
             self._context.fail(MustRebuild(_explain(self._context, str(damage))))
@@ -46,8 +46,21 @@ class BareHealer(Healer):
 class BareWatch(FileWatch):
     """Ends the member as soon as its values may go to a file that no start would find."""
 
-    thread = "files"  # of its own, so that a stop can wait for it
+    _is_refusing = False
+
+    async def _refuse_entries(self, failure: str) -> None:
+        if not self._is_refusing:
+            self._note_refusing(True)
+            self._context.log.error("values wait", reason=failure)
+
+    def _note_refusing(self, is_refusing: bool) -> None:
+        self._is_refusing = is_refusing
+        self._replica.note_unlinked(is_refusing)
+        self._context.touch()
 
     async def _react(self, failure: str, *, is_open_lost: bool) -> None:
         if failure or is_open_lost:
             self._context.fail(MustRebuild(_explain(self._context, failure or str(self._healer.damage))))
+        elif self._is_refusing:
+            self._note_refusing(False)
+            self._context.log.info("the files can be checked again")

@@ -54,15 +54,11 @@ class Context:
         return Task(self.runtime, partial(work, *args))
 
     def submit(self, thread: str, work: Callable[..., T], *args: object) -> Job[T]:
-        """Queue blocking work for the named thread. Raises RuntimeError if no thread can be started."""
+        """Queue blocking work for the named thread."""
         job = Job(partial(work, *args))
-        try:
-            self.runtime.submit(thread, job)
-        except RuntimeError:
-            job.is_wanted = False  # a thread pool keeps it in its queue all the same
-            raise
+        self.runtime.submit(thread, job)
         return job
 
     async def run(self, work: Callable[..., T], *args: object, thread: str = ANY_THREAD) -> T:
-        """Do blocking work in a thread. Also raises RuntimeError, if no thread can be started."""
+        """Do blocking work in a thread."""
         return await self.submit(thread, work, *args).result()

@@ -31,7 +31,7 @@ class MemoryFaults:
             if not await job.reported.wait(context.limits.evidence_s):
                 raise TimeoutError("the disk hangs")
             again = await job.result()
-        except (OSError, RuntimeError) as error:  # RuntimeError: no thread could be started
+        except OSError as error:
             context.log.warning("the evidence of a memory fault can't be written", reason=str(error))
         text = text_of(fault, instance)
         context.fail(MemoryCorrupt(text) if again else StateDiverged(text, data_dir.directory.path))

@@ -121,7 +121,7 @@ class Following:
             return
         try:
             await self._context.run(self.record)
-        except (OSError, RuntimeError) as error:  # the log and the peers have them, too
+        except OSError as error:  # the log and the peers have them, too
             self._context.log.warning("the members can't be recorded", reason=reason_of(error))
 
 

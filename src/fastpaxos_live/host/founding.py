@@ -4,8 +4,6 @@ On an empty disk it founds a cell without asking anybody. So its cell must not g
 would serve an empty one. What counts is the configuration that its next start would read, so an edit needs no restart.
 """
 
-from contextlib import suppress
-
 from .context import Context
 
 REREAD_S = 2.0
@@ -14,8 +12,7 @@ REREAD_S = 2.0
 async def reread_founding(context: Context) -> bool:
     """Bring `context.is_sole_founder` up to date, and return it."""
     if context.reads_as_sole_founder is not None:
-        with suppress(RuntimeError):  # without a thread, the last reading counts
-            context.is_sole_founder = await context.run(context.reads_as_sole_founder)
+        context.is_sole_founder = await context.run(context.reads_as_sole_founder)
     return context.is_sole_founder
 
 

@@ -52,7 +52,7 @@ class Headroom:
 
     async def measure(self) -> None:
         """Measure the free space now. If that fails, the last result stays."""
-        with suppress(OSError, RuntimeError):
+        with suppress(OSError):
             space = await self._context.run(self._space)
             if not self._context.stopping.is_set:  # the edge may be gone
                 self._note(*space)

@@ -5,17 +5,17 @@ but what `meta.json` records as replaced.
 
 A peer that needs the damaged part gets that snapshot. If a read for catch-up fails and no cure is possible, the process
 ends, unless it has lost files and may have the only copy. A master that can't send an entry which only it knows to be
-chosen would block the cell; once it is gone, the next election finds the entry. A read that lacks only memory, a
-descriptor or a thread does not end the process: the peer asks again.
+chosen would block the cell; once it is gone, the next election finds the entry. A read that lacks only memory or a
+descriptor does not end the process: the peer asks again.
 
 If the open file is lost, the log skips to the next file. A start before the cure then finds a missing file, or a gap
 before a later group, and so a loss. If no file can be made, the replica refuses entries as on a full disk. It still
-promises, so that reads go on: its next start has no log, and rebuilds without a vote.
+promises, so that reads go on: its next start has no log, and rebuilds without a vote. It also refuses
+entries while a shortage keeps it from checking its files, since it could not tell that they are lost.
 """
 
 from abc import ABC, abstractmethod
 from collections.abc import Callable, Coroutine
-from contextlib import suppress
 from errno import ENOENT
 from math import inf
 from typing import Any, Protocol
@@ -30,8 +30,10 @@ from .context import Context
 from .exits import reason_of
 from .facts import TEXT_MAX
 from .health import Health
-from .runtime import ANY_THREAD, Event, sleep
+from .runtime import WATCH_THREAD, Event, sleep
 from .snapshots import Snapshots
+
+BLIND_CHECKS = 2  # entries are refused once all checks have failed for that many periods
 
 
 class Cure(Protocol):
@@ -149,10 +151,12 @@ class Healer:
         return log_end(replica) > damage.position
 
 
+def _unchecked(error: Exception) -> str:
+    return f"its files can't be checked: {reason_of(error)}"[:TEXT_MAX]
+
+
 class FileWatch(ABC):
     """Checks each second that the files of a replica are still there. The scrubber may need hours for a pass."""
-
-    thread = ANY_THREAD
 
     def __init__(self, context: Context, health: Health, healer: Healer) -> None:
         self._context, self._health, self._healer = context, health, healer
@@ -163,14 +167,24 @@ class FileWatch(ABC):
 
     async def run(self) -> None:
         """Check again and again, until the task is cancelled."""
+        context, blind_since = self._context, inf
         while True:
             checked, self._checked = self._checked, Event()
             self._woken.clear()
-            with suppress(OSError, MemoryError, RuntimeError):  # a file is just being removed, or resources are short
+            try:
                 failure, is_open_lost = await self._try_check()
                 await self._react(failure, is_open_lost=is_open_lost)
+                blind_since = inf
+            except (OSError, MemoryError) as error:  # a file is just being removed, or resources are short
+                blind_since = min(blind_since, context.now())
+                if context.now() >= blind_since + BLIND_CHECKS * context.limits.files_check_s:
+                    await self._refuse_entries(_unchecked(error))
             checked.set()
-            await self._woken.wait(self._context.limits.files_check_s)
+            await self._woken.wait(context.limits.files_check_s)
+
+    @abstractmethod
+    async def _refuse_entries(self, failure: str) -> None:
+        """Let the log take no entry until the next `_react`."""
 
     @abstractmethod
     async def _react(self, failure: str, *, is_open_lost: bool) -> None:
@@ -190,15 +204,15 @@ class FileWatch(ABC):
         except OSError as error:
             if error.errno in TRANSIENT | {ENOENT}:
                 raise
-            return f"its files can't be checked: {reason_of(error)}"[:TEXT_MAX], True
+            return _unchecked(error), True
 
     async def _check(self) -> tuple[str, bool]:
         context, healer, healed = self._context, self._healer, self._health.healed
-        is_moved, look = await context.run(self._look, self._replica.durable_position(), thread=self.thread)
+        is_moved, look = await context.run(self._look, self._replica.durable_position(), thread=WATCH_THREAD)
         self._health.is_moved = is_moved
         if is_moved:  # a start would open what is at the path now, and lack all later writes
             return "its data directory is no longer at its path", True
-        if look.lost is not None and await healer.is_current(look.lost, self.thread) and healed == self._health.healed:
+        if look.lost is not None and await healer.is_current(look.lost, WATCH_THREAD) and healed == self._health.healed:
             healer.report(look.lost)
         if look.copy is not None and healer.damage is None:
             await self._check_copy(look.copy)
@@ -208,18 +222,18 @@ class FileWatch(ABC):
     async def _check_copy(self, copy: Copy) -> None:
         steps = self._presence.check_copy(copy)
         try:
-            while await self._context.run(next, steps, 0, thread=self.thread):
+            while await self._context.run(next, steps, 0, thread=WATCH_THREAD):
                 pass
         except Damaged as damage:
-            if await self._healer.is_current(damage, self.thread):
+            if await self._healer.is_current(damage, WATCH_THREAD):
                 self._healer.report(max(self._presence.loss_of(copy.number), damage, key=lambda each: each.position))
 
     async def _remake(self, lacks_small: bool) -> str:
         # Returns why no file can be made, or nothing.
         try:
-            await self._context.run(self._presence.remake, thread=self.thread)
+            await self._context.run(self._presence.remake, thread=WATCH_THREAD)
         except FileNotFoundError:
-            if await self._context.run(self._context.data_dir.directory.is_at_path, thread=self.thread):
+            if await self._context.run(self._context.data_dir.directory.is_at_path, thread=WATCH_THREAD):
                 raise  # only a new file was removed, so the next check tries again
             return "its data directory is gone"
         except BlockingIOError:
@@ -249,6 +263,9 @@ class StoreWatch(FileWatch):
         await self._note(failure, is_unlinked=is_open_lost and bool(failure))
         if is_open_lost and not failure and self._healer.damage is not None:
             self._skip(self._healer.damage.position)
+
+    async def _refuse_entries(self, failure: str) -> None:
+        await self._note(failure, is_unlinked=True)
 
     async def _may_skip(self) -> bool:
         # A log that waits for its next file takes no promise, either. So the cell could get no master for a backup.

@@ -11,7 +11,6 @@ After a verdict whose exit code is AGAIN, the driver may stop the host and go on
 """
 
 from collections.abc import Callable, Collection, Sequence
-from contextlib import suppress
 from dataclasses import replace
 from functools import partial
 from typing import Any, Protocol, cast
@@ -43,9 +42,8 @@ from .limits import HostLimits
 from .log_mark import keep_mark
 from .rebuild import keep_notes, load_notes, log_if_rebuilding, watch_rebuild
 from .roster import Roster, configured_before, former_addresses, is_at, newest_membership, recall, was_added_again
-from .runtime import ANY_THREAD, Runtime, Task, join
+from .runtime import ANY_THREAD, SCRUB_THREAD, WATCH_THREAD, Runtime, Task, join
 from .saving import Saving
-from .scrub import THREAD as SCRUB_THREAD
 from .scrub import Scrubber
 from .settings import ALWAYS, LogTuning, LogWriter
 from .snapshot_files import SnapshotFiles
@@ -337,9 +335,8 @@ class Host:
         for task in self._healing:
             task.cancel()
         if isinstance(self._healer, BareHealer):  # the process goes on, so their file operations must end
-            for thread in BareWatch.thread, SCRUB_THREAD:
-                with suppress(RuntimeError):  # it never ran
-                    await context.run(int, thread=thread)
+            for thread in WATCH_THREAD, SCRUB_THREAD:
+                await context.run(int, thread=thread)
         if self.tuning is not None and self.tuning.task is not None:
             self._recording.append(self.tuning.task)
         if not await join(self.runtime, [task.ended for task in self._recording], self.limits.stop_s):

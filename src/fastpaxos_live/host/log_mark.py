@@ -14,6 +14,6 @@ async def keep_mark(context: Context, mark: LogMark, synced_position: Callable[[
         if mark.syncs_each:  # Linux reports a failed write once for each open file, and the writer must get it
             continue
         if (position := synced_position()) > kept:
-            with suppress(OSError, RuntimeError):  # an older mark is still true
+            with suppress(OSError):  # an older mark is still true
                 await context.run(mark.sync)
             kept = position

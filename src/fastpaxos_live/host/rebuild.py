@@ -38,7 +38,7 @@ async def keep_notes(context: Context, notes: Notes) -> None:
         try:
             await context.run(context.data_dir.keep_notes, past.generation, dict(past.notes))
             has_failed = False
-        except (OSError, RuntimeError) as error:  # such as a full disk: older notes are better than none
+        except OSError as error:  # such as a full disk: older notes are better than none
             if not has_failed:
                 context.log.warning("the notes about the peers' disks can't be written", reason=reason_of(error))
             has_failed = True
@@ -59,7 +59,7 @@ async def _finds_data(context: Context) -> bool:
         if context.replica.highest() or await context.stopping.wait(context.limits.vote_check_s):
             return False
     context.log.warning(REBUILDS, reason="its data directory is new, and the cell has data")
-    with suppress(OSError, RuntimeError):  # the log says so, too
+    with suppress(OSError):  # the log says so, too
         await context.run(context.data_dir.mark_nonvoting)
     return True
 
@@ -79,7 +79,7 @@ async def watch_rebuild(context: Context) -> None:
             context.log.info("rebuilding from the peers", instance=context.replica.highest())
     try:
         await context.run(context.data_dir.mark_voting)
-    except (OSError, RuntimeError) as error:
+    except OSError as error:
         context.log.warning("meta.json can't be written", reason=reason_of(error))
     else:
         context.log.info("this replica votes now" if was_learner else "this replica votes again")

@@ -65,5 +65,5 @@ async def free_gently(context: Context, run: Callable[..., Awaitable[bool]]) -> 
             if not await run(free, context, max(context.limits.free_step_bytes, FASTER * (position - before))):
                 return
             await sleep(throttle.sleep_s(context.now() - began, context.replica.delivered()))
-    except (OSError, RuntimeError) as error:
+    except OSError as error:
         context.log.warning("old files were not removed", reason=reason_of(error))

@@ -13,7 +13,12 @@ from typing import Any, Protocol, TypeVar, cast
 
 T = TypeVar("T")
 
-ANY_THREAD = ""  # for work that needs no order
+ANY_THREAD = "any"  # for work that needs no order
+SNAPSHOT_THREAD = "snapshot"  # only one: a discard waits for the write under way
+TRANSFER_THREAD = "transfer"
+SCRUB_THREAD = "scrub"  # of its own, since a bad sector may hold a read for a minute
+WATCH_THREAD = "files"  # of its own, so that no other work holds up the watch over the files
+THREADS = ANY_THREAD, SNAPSHOT_THREAD, TRANSFER_THREAD, SCRUB_THREAD, WATCH_THREAD
 
 
 class Cancelled(BaseException):
@@ -86,7 +91,7 @@ class Runtime(Protocol):
         """Schedule a call on the loop. Even without a delay the replica gets a turn first."""
 
     def submit(self, thread: str, job: Job[Any]) -> None:
-        """Run a job in the named thread, after that thread's earlier jobs. Raises RuntimeError if there is none."""
+        """Run a job in one of THREADS, after that thread's earlier jobs. They run already, so this never fails."""
 
     def block(self, job: Job[Any], timeout_s: float) -> None:
         """Block the loop until a submitted job is done, at most for that long."""

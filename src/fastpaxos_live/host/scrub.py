@@ -12,9 +12,8 @@ from ..disk.segments import file_name, file_number
 from .context import Context
 from .healing import Healer
 from .health import Health
-from .runtime import sleep
+from .runtime import SCRUB_THREAD, sleep
 
-THREAD = "scrub"  # of its own, since a bad sector may hold a read for a minute
 # The least sleep after a step, in multiples of its processor time. A log of small writes needs much of that.
 BUSY_SLEEP = 199  # while the replica has requests
 IDLE_SLEEP = 9
@@ -41,7 +40,7 @@ class Scrubber:
             except Damaged as damage:
                 was_damaged = self._health.healed > 0  # a failing disk must not get a snapshot each second
                 self._healer.report(damage)
-            except (OSError, MemoryError, RuntimeError):
+            except (OSError, MemoryError):
                 pass  # a lack of resources, which the next pass may not meet
             is_eager = written != before and not was_damaged
             pause_s = limits.scrub_pause_s if is_eager else min(2 * pause_s, limits.scrub_pause_s_max)
@@ -49,14 +48,14 @@ class Scrubber:
     async def _check_all(self) -> None:
         context, directory, meta = self._context, self._data_dir.directory, self._data_dir.meta
         await self._check(check_files(directory, meta, self._replica.durable_position()))
-        for number in map(file_number, await context.run(directory.names, thread=THREAD)):
+        for number in map(file_number, await context.run(directory.names, thread=SCRUB_THREAD)):
             with suppress(FileNotFoundError):
-                if number is not None and await context.run(mend_header, directory, meta, number, thread=THREAD):
+                if number is not None and await context.run(mend_header, directory, meta, number, thread=SCRUB_THREAD):
                     self._note_mended(file_name(number))
-        if await context.run(self._data_dir.mend, is_meta_damaged, thread=THREAD):
+        if await context.run(self._data_dir.mend, is_meta_damaged, thread=SCRUB_THREAD):
             self._note_mended(META)
         await self._check(check_log(directory, meta, meta.begins.position, self._replica.durable_position()))
-        for instance in await context.run(snapshots, directory, thread=THREAD):
+        for instance in await context.run(snapshots, directory, thread=SCRUB_THREAD):
             await self._check(check_snapshot(directory, meta, instance))
 
     def _note_mended(self, name: str) -> None:
@@ -70,10 +69,10 @@ class Scrubber:
     async def _check(self, steps: Iterator[int]) -> None:
         context, served = self._context, self._served()
         try:
-            while size := await (step := context.submit(THREAD, next, steps, 0)).result():
+            while size := await (step := context.submit(SCRUB_THREAD, next, steps, 0)).result():
                 served_before, served = served, self._served()
                 times = BUSY_SLEEP if served != served_before else IDLE_SLEEP
                 await sleep(max(size / self._limits.scrub_bytes_per_s, times * step.processor_s))
         except Damaged as damage:
-            if await self._healer.is_current(damage, THREAD):
+            if await self._healer.is_current(damage, SCRUB_THREAD):
                 raise

@@ -169,8 +169,8 @@ class LogTuning:
         context = self._context
         try:
             await context.run(context.data_dir.record_fsync, policy)
-        except (OSError, RuntimeError) as error:
-            if isinstance(error, OSError) and error.errno not in PASSING | TRANSIENT:
+        except OSError as error:
+            if error.errno not in PASSING | TRANSIENT:
                 context.fail(Fatal(f"the fsync policy can't be written: {reason_of(error)}"))
             else:
                 context.log.warning("the fsync policy can't be written yet", reason=reason_of(error))

@@ -29,11 +29,10 @@ from .context import Context
 from .exits import reason_of
 from .limits import HostLimits
 from .removals import free_all, free_gently, retire
-from .runtime import Cancelled, Job, Task, join, sleep
+from .runtime import SNAPSHOT_THREAD, Cancelled, Job, Task, join, sleep
 from .throttle import URGENT, StepSize, Throttle, block_s, log_pressure
 from .undo import UndoFiles, log_time_ms
 
-THREAD = "snapshot"  # only one: a discard waits for the write under way
 OUTDATED = 4  # files that take this many times the size of the data, and some more, mostly have data that is gone
 
 T = TypeVar("T")
@@ -73,7 +72,7 @@ class SnapshotFiles:
     # --- steps of work, and their throttle
     async def run(self, work: Callable[..., T], *args: object) -> T:
         """Work in the thread."""
-        return await self._result(self._context.submit(THREAD, work, *args))
+        return await self._result(self._context.submit(SNAPSHOT_THREAD, work, *args))
 
     async def _result(self, job: Job[T]) -> T:
         warn = partial(self._context.log.warning, "the disk holds up snapshots, and the log grows meanwhile")
@@ -88,7 +87,7 @@ class SnapshotFiles:
         assert self._writer is not None
         context, writer, syncs = self._context, self._writer, self._writer.syncs
         writer.sync_bytes = self.step_bytes()
-        began, job = context.now(), context.submit(THREAD, work, *args)
+        began, job = context.now(), context.submit(SNAPSHOT_THREAD, work, *args)
         while self._block_s() and context.now() < began + self._limits.slow_step_s:
             context.runtime.block(job, self._block_left_s())
             if job.is_done:
@@ -197,7 +196,7 @@ class SnapshotFiles:
         self.abandon()
         task.cancel()
         self._stop_freeing()
-        last = self._context.submit(THREAD, lambda: None)
+        last = self._context.submit(SNAPSHOT_THREAD, lambda: None)
         await join(self._context.runtime, [task.ended, last.reported], self._limits.abandon_s)
 
     # --- old files
@@ -245,7 +244,7 @@ class SnapshotFiles:
     async def prune(self, snapshot_bytes: int) -> None:
         """Hold the undo files to their budget, with room for a snapshot of that size. An error changes nothing."""
         now_ms = log_time_ms(self._replica, self._context.runtime.boot_us())
-        with suppress(OSError, RuntimeError):
+        with suppress(OSError):
             if self._undo.may_exist and await self.run(self._undo.prune, now_ms, snapshot_bytes - self.written()):
                 self._free()
 
@@ -293,7 +292,7 @@ class SnapshotFiles:
             handle = await self.run(next_compaction, data_dir.directory, meta.cell_id, meta.begins, keep, since)
             if handle is not None and handle.instance <= replica.delivered():
                 await self._begin_after(handle, None if at_once else self._undo.keep)
-        except (OSError, RuntimeError, BadSnapshot) as error:
+        except (OSError, BadSnapshot) as error:
             self._context.log.warning("the log was not compacted", reason=reason_of(error))
         self._free()
 
@@ -328,7 +327,7 @@ class SnapshotFiles:
                 remove = self._retire if instance == damage.snapshot else self._undo.keep
                 await self.run(remove_replaced, directory, snapshot_name(instance), remove)
             await self._begin_after(handles[kept[-1]], self._undo.keep)
-        except (OSError, RuntimeError, BadSnapshot) as error:
+        except (OSError, BadSnapshot) as error:
             self._context.log.warning("the damaged file stays", reason=reason_of(error))
             return False
         self._free()

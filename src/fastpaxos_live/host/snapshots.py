@@ -288,7 +288,7 @@ class Snapshots:
         self._saving.begin(self._replica.counts()["changes"])
         try:
             instance = await self._make()
-        except (OSError, MemoryError, RuntimeError, BadSnapshot, GivenUp) as error:
+        except (OSError, MemoryError, BadSnapshot, GivenUp) as error:
             self._failed_bytes, self._saving.is_disk_error = size, isinstance(error, OSError)
             self._note_failure(reason_of(error))
             return

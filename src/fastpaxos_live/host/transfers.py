@@ -21,10 +21,8 @@ from ..spec.formats import SNAPSHOT_FETCH, SNAPSHOT_PART
 from .context import Context
 from .exits import Fatal, Installed, reason_of
 from .limits import HostLimits
-from .runtime import Event, Task, join, sleep
+from .runtime import TRANSFER_THREAD, Event, Task, join, sleep
 from .throttle import GROWTH
-
-THREAD = "transfer"
 
 T = TypeVar("T")
 
@@ -128,7 +126,7 @@ class Transfers:
         self.receiver.abandoned = True
         for task in self._tasks:
             task.cancel()
-        last = self._context.submit(THREAD, lambda: None)
+        last = self._context.submit(TRANSFER_THREAD, lambda: None)
         events = [last.reported, *(task.ended for task in self._tasks)]
         if await join(self._context.runtime, events, self._limits.abandon_s):
             self.receiver.close()
@@ -176,13 +174,13 @@ class Transfers:
             self._has_arrived.set()
 
     async def _run(self, work: Callable[..., T], *args: object) -> T:
-        return await self._context.run(work, *args, thread=THREAD)
+        return await self._context.run(work, *args, thread=TRANSFER_THREAD)
 
     # --- the sender
     async def _send(self, peer: int, wanted: Part) -> None:
         try:
             part = await self._run(read_part, self._context.data_dir.directory, wanted, self._limits.part_bytes)
-        except (OSError, RuntimeError):
+        except OSError:
             return  # the peer asks again
         if part.instance:
             self.pin(part.instance, part.size, peer)
@@ -202,7 +200,7 @@ class Transfers:
         context = self._context
         try:
             await self._run(self.receiver.resume)
-        except (OSError, RuntimeError) as error:
+        except OSError as error:
             context.log.warning(
                 "a partly received snapshot can't be read, and is fetched again", reason=reason_of(error))
         if self.receiver.offset:  # it may take a while until the log shows that the snapshot is still needed
@@ -264,7 +262,7 @@ class Transfers:
                     self._copy.heard_at = context.now()
                 await sleep(context.now() - began)  # take at most half of the disk's time
                 self._ask(answered=True)
-        except (OSError, RuntimeError, BadSnapshot) as error:
+        except (OSError, BadSnapshot) as error:
             context.log.warning("a snapshot did not arrive", source=peer, reason=reason_of(error))
             if self._copy is not None:
                 self._copy.error = error

@@ -8,6 +8,7 @@ from pathlib import Path
 from ..disk.undo import take_inventory
 from ..host.host import Host
 from ..service.system import DiskUse
+from .workers import Workers
 
 POLL_S = 10.0
 
@@ -19,6 +20,7 @@ class DiskGauge:
         self.reading = DiskUse()
         self._host = host
         self._path = path
+        self._thread = Workers("disk-use")
         self._task: asyncio.Task[None] | None = None
 
     def start(self) -> None:
@@ -30,8 +32,8 @@ class DiskGauge:
 
     async def _poll(self) -> None:
         while True:
-            with suppress(OSError, RuntimeError):  # the last reading stays
-                self.reading = await asyncio.to_thread(self._read)
+            with suppress(OSError):  # the last reading stays
+                self.reading = await asyncio.get_running_loop().run_in_executor(self._thread, self._read)
             await asyncio.sleep(POLL_S)
 
     def _read(self) -> DiskUse:

@@ -7,6 +7,7 @@ import mmap
 import os
 import signal
 import struct
+from collections.abc import Callable
 from contextlib import suppress
 from pathlib import Path
 from threading import Lock
@@ -165,7 +166,10 @@ class OsDirectory:
         """See `Directory`."""
         with self._naming:
             os.lseek(self._directory, 0, os.SEEK_SET)  # btrfs lists only what existed at the last rewind
-            return os.listdir(self._directory)
+            try:
+                return self._with_spares(lambda: os.listdir(self._directory))  # it duplicates the descriptor
+            finally:
+                self.spare()
 
     def has(self, name: str) -> bool:
         """See `Directory`."""
@@ -210,9 +214,12 @@ class OsDirectory:
 
     def _open(self, name: str, flags: int) -> int:
         flags |= self._access | os.O_CLOEXEC
+        return self._with_spares(lambda: os.open(name, flags, 0o600, dir_fd=self._directory))
+
+    def _with_spares[T](self, opens: Callable[[], T]) -> T:
         while True:
             try:
-                return os.open(name, flags, 0o600, dir_fd=self._directory)
+                return opens()
             except OSError as error:
                 if error.errno not in (errno.EMFILE, errno.ENFILE):
                     self.spare()  # one may have been closed in vain

@@ -188,6 +188,7 @@ async def serve(
         await _call_roll(cell, name, level, secret, listening, stop, certificates)
     stop.check()
     runtime = AsyncioRuntime(str(me.data))
+    runtime.start_threads()
     host_limits = HostLimits(
         limits.snapshot_log_bytes, limits.snapshot_s, Retention(limits.retention_s * 1000, limits.retention_log_bytes),
         undo_s=limits.undo_s, undo_bytes=limits.undo_bytes, wait_master_s=limits.outage_ms / 1000,
@@ -222,6 +223,7 @@ async def serve(
         else:
             log.critical(f"FATAL {error}")
     except BaseException:
+        runtime.close()
         host.data_dir.close()
         raise
     drain_stderr()

@@ -4,16 +4,17 @@ import asyncio
 import secrets
 import time
 from collections.abc import Awaitable, Callable
-from concurrent.futures import ThreadPoolExecutor, wait
+from concurrent.futures import wait
 from contextlib import suppress
 from contextvars import copy_context
 from threading import Lock
 from typing import Any, TypeVar
 
-from ..host.runtime import ANY_THREAD, Job, Task, Timer
+from ..host.runtime import ANY_THREAD, THREADS, Job, Task, Timer
 from .edge.interface import boot_us, wall_ms
 from .files import kernel_boot_id, truncate_unused
 from .loggers import current_logger
+from .workers import POOL_MAX, Workers
 
 T = TypeVar("T")
 
@@ -32,7 +33,12 @@ class AsyncioRuntime:
         self._path = path
         self._loop = asyncio.get_running_loop()
         self._variables = copy_context()  # log lines take the replica's name from there, which other threads lack
-        self._threads: dict[str, ThreadPoolExecutor] = {}
+        self._is_closed = False
+        self._threads: dict[str, Workers] = {}
+
+    def start_threads(self) -> None:
+        """Start the threads that a host needs. Raises RuntimeError if the system refuses one."""
+        self._threads = {name: Workers(name, POOL_MAX if name == ANY_THREAD else 1) for name in THREADS}
 
     def random_id(self) -> int:
         return secrets.randbits(64)
@@ -41,11 +47,11 @@ class AsyncioRuntime:
         return self._loop.call_later(delay_s, call) if delay_s else self._loop.call_soon(call)
 
     def submit(self, thread: str, job: Job[Any]) -> None:
-        if thread not in self._threads:
-            self._threads[thread] = ThreadPoolExecutor(None if thread == ANY_THREAD else 1, thread)
         job.handle = self._threads[thread].submit(self._run, job)
 
     def _run(self, job: Job[Any]) -> None:
+        if self._is_closed:  # the directory may be closed, too
+            return
         _, job.processor_s = self.timed(job.run)
         with suppress(RuntimeError):  # the loop is closed
             self._loop.call_soon_threadsafe(job.reported.set, context=self._variables)
@@ -77,5 +83,6 @@ class AsyncioRuntime:
 
     def close(self) -> None:
         """Let the threads end after their present jobs."""
+        self._is_closed = True
         for thread in self._threads.values():
-            thread.shutdown(wait=False, cancel_futures=True)
+            thread.shutdown()

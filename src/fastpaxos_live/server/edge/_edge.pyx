@@ -29,6 +29,7 @@ from ...service.system import IoThreads
 from ...spec.types.blocking import UNBLOCK_HUNG_UP
 from ..files import allocates_safely
 from ..linger import CLOSE_S, POLL_S, Linger
+from ..workers import Workers
 from ..tls import native
 from ..tls.session import UNASKED_BYTES_MAX
 from . import ownership
@@ -147,7 +148,7 @@ cdef class Edge:
 
     cdef readonly int clients
     cdef readonly object linger
-    cdef object loop, replica, storage, hooks, _reads, _meta_writer
+    cdef object loop, replica, storage, hooks, _reads, _threads, _meta_writer
     cdef list _free, _gone, _lost
     cdef UsualCalls usual
     cdef ReplicaState *state
@@ -201,6 +202,7 @@ cdef class Edge:
         self._lost = []
         self.linger = Linger(loop, self._vacancies)
         self._reads = asyncio.Lock()
+        self._threads = Workers("log-reader", 2)   # the second one lets a stop sync the log while a read hangs
         self._meta_writer = MetaWriter(loop, replica, hooks, self.touch, self._fail)
         self.epoll = epoll_create1(EPOLL_CLOEXEC)
         self.timer = edge_timer()
@@ -457,10 +459,11 @@ cdef class Edge:
         self.loop.remove_reader(self.epoll)
         edge_end_threads(self)
         await self._meta_writer.stop()
-        reason = await self.loop.run_in_executor(None, self._finish) if self.started else None
+        reason = await self.loop.run_in_executor(self._threads, self._finish) if self.started else None
         writer_close_all(self.writer)
         async with self._reads:
             pass  # the last read is done, so its files can be closed
+        self._threads.shutdown()
         self._close_sockets()
         self.linger.close()
         log_watch(self.log, NULL, NULL, False)  # the replica may outlive this object
@@ -621,11 +624,11 @@ cdef class Edge:
         async with self._reads:  # in order, one at a time
             await asyncio.sleep(max(0, begins_at - time.monotonic()))
             try:
-                data = await self.loop.run_in_executor(None, self.storage.read, position, length)
+                data = await self.loop.run_in_executor(self._threads, self.storage.read, position, length)
             except StorageError as error:
                 self._miss(position, length, error)
                 data = b""
-            except (OSError, RuntimeError):  # RuntimeError: no thread could be started
+            except OSError:
                 data = b""
         if not self.halted:
             if damaged := self.replica.read_done(position, data):

@@ -16,6 +16,7 @@ from ...service.system import IoThreads
 from ...spec.limits import BULK_WAITING_BYTES
 from ..linger import Linger
 from ..tls.session import Session
+from ..workers import Workers
 
 # The module that drives each core. The plain edge can drive both, but that has no advantage.
 EDGES = {"cython": "._edge", "python": ".plain"}
@@ -135,6 +136,7 @@ class MetaWriter:
         self._hooks = hooks
         self._fed = fed
         self._failed = failed
+        self._thread = Workers("meta-writer")
         self._writing: asyncio.Task[None] | None = None
 
     def poll(self) -> None:
@@ -150,10 +152,10 @@ class MetaWriter:
 
     async def _write(self, what: str, value: int, store: Callable[[int], None], stored: Callable[[int], None]) -> None:
         try:
-            await self._loop.run_in_executor(None, store, value)
+            await self._loop.run_in_executor(self._thread, store, value)
         except Exception as error:
-            # The replica does without it meanwhile. A shortage, even of threads, may be temporary.
-            if isinstance(error, RuntimeError) or isinstance(error, OSError) and error.errno in PASSING:
+            # The replica does without it meanwhile. A shortage may be temporary.
+            if isinstance(error, OSError) and error.errno in PASSING:
                 self._writing = self._loop.create_task(self._retry())
                 return
             self._failed(f"the {what} can't be written: {getattr(error, 'strerror', None) or error!r}")
@@ -171,6 +173,7 @@ class MetaWriter:
         """Wait for the current write."""
         while self._writing is not None and not self._writing.done():
             await self._writing
+        self._thread.shutdown()
 
 
 def vacancies(hooks: Hooks, clients: int) -> int:

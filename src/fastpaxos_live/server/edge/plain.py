@@ -10,7 +10,6 @@ import select
 import time
 from abc import ABC, abstractmethod
 from collections.abc import Callable
-from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
 from functools import partial, wraps
 from heapq import heappop, heappush
@@ -29,6 +28,7 @@ from ..files import allocates_safely
 from ..linger import CLOSE_S, POLL_S, Linger, unacknowledged_bytes
 from ..sockets import error_text
 from ..tls.session import Session
+from ..workers import Workers
 from . import interface
 from .interface import GONE_S, RETRY_S, EdgeFailed, Hooks, boot_us, limit_unsent, report, wall_ms
 
@@ -615,13 +615,7 @@ class Disk:
         self._allocates = allocates_safely(storage.directory.path)
         self._use(fsync)
         self.new_policies = 0  # that are not in force yet
-        self._writer = ThreadPoolExecutor(1, "log-writer")
-        self._reader = ThreadPoolExecutor(1, "log-reader")
-        try:
-            for pool in (self._writer, self._reader):
-                pool.submit(int)  # starts the thread
-        except RuntimeError as error:
-            raise EdgeFailed(f"no thread for the log: {error}") from None
+        self._writer, self._reader = Workers("log-writer"), Workers("log-reader")
         self._writing: asyncio.Future[Any] | None = None
         self._syncing: asyncio.TimerHandle | None = None
         self._position = 0  # of the last group
@@ -748,7 +742,7 @@ class Disk:
             self.edge.fail(str(found))
 
     def _run(
-        self, executor: ThreadPoolExecutor, work: Callable[[], Any], then: Callable[[Any], None],
+        self, executor: Workers, work: Callable[[], Any], then: Callable[[Any], None],
         again: Callable[[], None] | None = None,
     ) -> asyncio.Future[Any]:
         # `again` is called some time after a lack of space.
@@ -794,8 +788,8 @@ class Disk:
                 await loop.run_in_executor(pool, int)
             raise EdgeFailed(f"the log can't be written: {_reason(error)}") from None
         finally:
-            self._writer.shutdown(wait=False)
-            self._reader.shutdown(wait=False)
+            self._writer.shutdown()
+            self._reader.shutdown()
 
 
 def _reason(error: BaseException) -> str:
