@@ -7,8 +7,11 @@ from pathlib import Path
 
 import pytest
 import tomli_w
+from tests.host.test_roster import seats_of
+from tests.kit.sickness import lead
 
 from fastpaxos_live.cli.application import run
+from fastpaxos_live.host.founding import are_minority
 from fastpaxos_live.testing import HOST, Cell, wait_until
 
 AS_A_SERVICE = {"FASTPAXOS_NEW": "1", "FASTPAXOS_BOOTSTRAP": ""}  # `--new` at each start, and the default
@@ -69,3 +72,40 @@ def test_a_sole_founder_grows_only_once_its_file_lists_others(
         assert wait_until(findings, "a finding")[0]["findings"][0]["replicas"] == ["r1"]
         list_members(cell, [1, 2, 3])
         wait_until(lambda: not findings(), "the end of the finding")
+
+
+@pytest.mark.long
+def test_three_founders_grow_to_five_and_to_seven_only_once_their_files_list_more(
+    tmp_path: Path, capsys: pytest.CaptureFixture[str]
+) -> None:
+    with Cell(tmp_path, env=dict.fromkeys((1, 2, 3), AS_A_SERVICE)) as cell:
+        cell.join(4)
+        address = f"{HOST}:{cell.ports[1]}"
+        assert run(["member", "promote", address, "r4", "r5"]) == 0
+        lead(cell, 4)  # it has joined, so only its peers can tell it of their files
+        assert run(["member", "promote", address, "r6", "r7"]) == 1
+        assert "runs with --new, and lists only r1 and r2 and r3" in capsys.readouterr().err
+        assert run(["member", "replace", address, "r5", "r6"]) == 0
+        cell.wait_end(5)
+        cell.join(1)
+        list_members(cell, [1, 2, 3, 4, 6, 7, 8])
+        assert run(["member", "promote", address, "r7", "r8"]) == 0
+
+
+@pytest.mark.parametrize(
+    ("listed", "members", "is_minority"),
+    [
+        ("a", "a +b +c", False),
+        ("a", "a b", True),
+        ("a b", "a b c", False),
+        ("a b", "a b c d", True),
+        ("a b", "a +b c d", True),
+        ("a b c", "a b c d e", False),
+        ("a b c", "a b c d e f g", True),
+        ("a b c", "a b -c d e f", False),
+        ("a b c", "a d e", False),
+        ("", "a b c", False),
+    ],
+)
+def test_whose_list_is_a_minority(listed: str, members: str, is_minority: bool) -> None:
+    assert are_minority(listed.split(), seats_of(members)) == is_minority

@@ -62,12 +62,38 @@ def test_a_sole_member_with_new_does_not_grow(start) -> None:
     first = start({"a": a}, "a", new=True)
     start({"a": a, "b": b}, "b", join=True), start({"c": c, "a": a}, "c", join=True)
     first.log.change_members(add={"b": b, "c": c}).result(WAIT_S)
-    with pytest.raises(Refused, match="a runs with new=True.*start it without new=True$"):
+    with pytest.raises(Refused, match="a runs with `new`, and lists only a:.*start it without `new`$"):
         first.log.change_members(promote=["b", "c"]).result(WAIT_S)
     first.log.stop()
     first.ended.result(WAIT_S)
     members = start({"a": a}, "a").log.change_members(promote=["b", "c"]).result(WAIT_S)
     assert all(seat.is_voter for seat in members.values())
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("founder", ["b", "a"])
+def test_the_list_of_a_member_with_new_stays_a_majority(start, founder: str) -> None:
+    """Only one of the first two keeps `new`, and it need not be the master."""
+    five = {name: f"{HOST}:{port}" for name, port in zip("abcde", free_ports(5), strict=True)}
+    two = {name: five[name] for name in "ab"}
+    programs = {name: start(two, name, new="auto") for name in two}
+    programs |= {name: start(two | {name: five[name]}, name, join=True) for name in "cde"}
+    log = programs["c"].log
+
+    def restart(name: str, members: dict[str, str], **options) -> None:
+        programs[name].log.stop()
+        programs[name].ended.result(WAIT_S)
+        programs[name] = start(members, name, **options)
+        programs[name].log.submit(b"back").result(WAIT_S)
+
+    programs["a"].log.change_members(add={name: five[name] for name in "cde"}).result(WAIT_S)
+    log.change_members(promote=["c"]).result(WAIT_S)  # two of three
+    for name in two:
+        restart(name, two, new=name == founder and "auto")
+    with pytest.raises(Refused, match=f"{founder} runs with `new`, and lists only a and b.*restart it with a list"):
+        log.change_members(promote=["d", "e"]).result(WAIT_S)
+    restart(founder, five, new="auto")
+    assert all(seat.is_voter for seat in log.change_members(promote=["d", "e"]).result(WAIT_S).values())
 
 
 def test_a_new_log_waits_for_all_its_members(start, caplog) -> None:

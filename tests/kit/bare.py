@@ -71,6 +71,7 @@ def bare_service(replica, config, name, clock, **parts):
         seats=seats, is_managed=False, known=None, generation=0, poll=lambda: None, subscribe=lambda call: None
     )
     context.roster.witnesses, context.roster.witness_ids = {}, frozenset()
+    context.roster.name, context.roster.founders = "", {}
     host = SimpleNamespace(
         context=context,
         runtime=clock,

@@ -117,7 +117,7 @@ def serve(
     chosen = choose_core(core, cell)
     _warn_of_slips(cell)
     new = new and join is None
-    is_sole_founder = partial(_founds_alone, config, settings) if new and cell.founds_alone else None
+    founders = _Founders(cell, config, settings) if new and cell.founders else None
     new = new and not (again is not None and again.has_opened)
     os.environ[LOG_FORMAT] = log_format.value  # for the last line of a compiled core that fails
     from ..server.main import run  # late, since the other commands don't need its imports
@@ -128,15 +128,25 @@ def serve(
     with _naming_causes(chosen, paths):
         code = run(
             cell, name, new=new, core=chosen, log_level=log_level.value, log_format=log_format.value, restart=again,
-            known=known, is_sole_founder=is_sole_founder)
+            known=known, founders=founders)
     raise typer.Exit(code)
 
 
-def _founds_alone(config: Path | None, settings: Callable[[], tuple[CellConfig, object]]) -> bool:
-    # Reads the settings of a sole founder as its next start would. A pipe can't be read twice.
-    with suppress(ConfigError):
-        return config is None or not os.path.isfile(config) or settings()[0].founds_alone
-    return True
+class _Founders:
+    """The members that a founder lists, as its next start would read them. While that would fail, the last ones."""
+
+    def __init__(
+        self, cell: CellConfig, config: Path | None, settings: Callable[[], tuple[CellConfig, object]]
+    ) -> None:
+        self._listed, self._config, self._settings = cell.founders, config, settings
+        self._text = b""
+
+    def __call__(self) -> tuple[str, ...]:
+        if self._config is not None and os.path.isfile(self._config):  # a pipe can't be read twice
+            with suppress(ConfigError, OSError):
+                if (text := self._config.read_bytes()) != self._text:
+                    self._listed, self._text = self._settings()[0].founders, text
+        return self._listed
 
 
 @contextmanager

@@ -137,9 +137,9 @@ class CellConfig:
         return self.insecure or bool((self.password_file or self.password) and (self.secret or self.secret_value))
 
     @property
-    def founds_alone(self) -> bool:
-        """Whether `--new` on one empty disk is enough for a new cell, although the file has not asked for that risk."""
-        return self.bootstrap == "all" and len(self.replicas) == 1
+    def founders(self) -> tuple[str, ...]:
+        """The replicas whose empty disks found a cell with `--new`; none if the file has asked for a greater risk."""
+        return tuple(replica.name for replica in self.replicas) if self.bootstrap == "all" else ()
 
     @property
     def is_standalone(self) -> bool:

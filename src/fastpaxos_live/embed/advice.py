@@ -4,9 +4,11 @@
 
 _ARGUMENTS = {
     ", or use `member replace`": "",
-    "append a [[replica]] table for each new voter to its file, or ": "",
+    "append a [[replica]] table for each new voter to its file": "restart it with a list that has the new voters",
     "--force": "force=True",
     "were started with --new": "run with `new`",
+    "runs with --new": "runs with `new`",
+    "without --new": "without `new`",
     "--new": "new=True",
     "so it can't be formatted": 'so it can\'t be formatted: new="auto" works at every start',
     "`member add`": "`add`",

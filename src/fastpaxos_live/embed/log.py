@@ -438,8 +438,8 @@ class Log:
         warn_of_copy_on_write(str(me.data))
         host.start(self._saver, config.lease.replica_ms * 1000)
         self._edge.sync_marks(self._syncs_marks)
-        if self._new and config.founds_alone:
-            host.run_as_sole_founder(lambda: True)
+        if self._new:
+            host.run_as_founder(lambda: config.founders)
         return links
 
     def _follow(self, roster: Roster) -> None:

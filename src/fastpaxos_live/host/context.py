@@ -31,8 +31,7 @@ class Context:
     stopping: Event = field(default_factory=Event)
     roster: Roster = field(init=False)  # the host sets it
     read_files: dict[str, float] = field(init=False, default_factory=dict)  # by tools: when each was last read
-    is_sole_founder: bool = field(init=False, default=False)  # see `founding.py`
-    reads_as_sole_founder: Callable[[], bool] | None = field(init=False, default=None)  # it may block
+    reads_founders: Callable[[], tuple[str, ...]] | None = field(init=False, default=None)  # see `founding.py`
     lacks_space: Callable[[], bool] = field(init=False)  # the host sets it to that of `Health`
     move_waits_until: float = field(init=False, default=0.0)  # a move of slots has found a snapshot under way
 

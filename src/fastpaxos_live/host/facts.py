@@ -115,6 +115,7 @@ class Facts(Struct, frozen=True, omit_defaults=True):
     wants_echo: bool = False  # these facts end a probe
     saved: Saved | None = None  # only in a cell with a witness
     wanted: Wanted | None = None
+    founds_with: Annotated[tuple[Text, ...], Meta(max_length=REPLICAS_MAX)] = ()  # its list as a founder (founding.py)
 
     @property
     def is_fit(self) -> bool:

@@ -228,7 +228,8 @@ class Health:
             store_bytes_max=self.store_bytes_max, has_sentinels=self.has_sentinels, rests=self._sickness.rests(),
             login=self.login, blocked=self.blocked, lost_files=self.lost_files, is_moved=self.is_moved,
             partners=partners, partners_s=partners_s, held_rate=self._link_speed.held_rate,
-            faster=self._link_speed.faster(), saved=self.saved() if self.witnesses() else None, wanted=self.wanted)
+            faster=self._link_speed.faster(), saved=self.saved() if self.witnesses() else None, wanted=self.wanted,
+            founds_with=self._context.roster.founders.get(self._context.roster.name, ()))
 
     def _refused(self) -> tuple[Refused, ...]:
         # Any host may knock at the port. Only one with the secret, or at a member's address, says anything of the cell.
@@ -267,6 +268,7 @@ class Health:
             contact.clock.note(facts.process, (stamp, facts.wall_ms), (now, contact.seen_ms), round_trip_us)
             self.timekeeper.on_facts(facts, now, round_trip_us)
             self._link_speed.note_echo(peer, made_after, now - held_us)
+        self._context.roster.founders[contact.name] = facts.founds_with
         self.has_sentinels |= facts.has_sentinels
         if facts.wanted is not None:
             self.on_wanted()

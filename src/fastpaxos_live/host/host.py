@@ -200,10 +200,10 @@ class Host:
             return Copies(*parts, keep_free=keep_free, health=self.health, transfers=self.transfers)
         return Snapshots(*parts, Headroom(self.context, self.files.written, keep_free), self.health)
 
-    def run_as_sole_founder(self, is_still: Callable[[], bool]) -> None:
-        """Keep the cell from growing while `is_still`, which may read files, says so (`founding.py`)."""
+    def run_as_founder(self, listed: Callable[[], tuple[str, ...]]) -> None:
+        """Keep the `listed` members a majority (`founding.py`). That may read files. Call this before any handshake."""
         context = self.context
-        context.is_sole_founder, context.reads_as_sole_founder = True, is_still
+        context.reads_founders, self.roster.founders[self.roster.name] = listed, listed()
         context.spawn(watch_founding, context)
 
     def tune(self, writer: LogWriter, batch_bytes: int, window: int, batch_requests: int = 0) -> LogTuning:

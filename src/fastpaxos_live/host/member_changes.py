@@ -17,7 +17,7 @@ from ..spec.formats import CHANGE_ABSENT, LEARNER, REMOVED, VOTER
 from ..spec.levels import LEVEL_MEMBERS
 from ..spec.limits import MEMBER_TEXT_BYTES_MAX, REPLICAS_MAX
 from .context import Context
-from .founding import reread_founding
+from .founding import are_minority, reread_founding
 from .handover import HandOverFailed, hand_over
 from .runtime import sleep
 from .witness import are_majority
@@ -196,7 +196,7 @@ async def change(context: Context, request: Request) -> Outcome:
     new ones: that takes two entries.
     """
     own = context.data_dir.meta.replica_id
-    if request.promote:
+    if request.promote or request.remove:
         await reread_founding(context)
     present, wanted, successor = await _prepare(context, request)
     if (is_done := _is_done(context, request, present, wanted)) or request.dry_run:
@@ -244,13 +244,13 @@ async def _prepare(context: Context, request: Request) -> tuple[list[Member], li
         _check_master(context)
         present, is_last = members_in_force(context), context.now() >= deadline
         wanted, peers = next_members(present, request, replica.delivered()), replica.peer_states()
-        _check_founder(context, present, wanted)
         committed = status["instance_committed"]
         unfit = {
             each.replica: reason for each in present if each.replica != own
             and (reason := why_unfit(peers[each.replica], each.standing == VOTER, since_us, committed))
         }  # fmt: skip
         try:
+            _check_founders(context, present, wanted)  # a peer's list may be about to follow an edit of its file
             check_majorities(present, wanted, unfit, request, context.roster.witness_ids)
         except Refused:
             if is_last:
@@ -282,13 +282,19 @@ def _check_master(context: Context) -> None:
         raise NotYet(f"only the master changes the members; {where}")
 
 
-def _check_founder(context: Context, present: Sequence[Member], wanted: Sequence[Member]) -> None:
-    before, after = ({each.replica for each in some if each.is_voter} for some in (present, wanted))
-    if context.is_sole_founder and len(before) == 1 and after != before:
-        raise Refused(
-            f"{context.roster.name} runs with --new, and has no valid configuration that lists another replica, so on "
-            "an empty disk it would found a second cell: append a [[replica]] table for each new voter to its file, "
-            "or start it without --new")
+def _check_founders(context: Context, present: Sequence[Member], wanted: Sequence[Member]) -> None:
+    # A cell that has such a founder already may still change, so that it can replace a lost machine.
+    roster, own, peers = context.roster, context.data_dir.meta.replica_id, context.replica.peer_states()
+    after = list(wanted)
+    if not voters_of(present) & voters_of(wanted) - roster.witness_ids:  # the master stays for the first entry
+        _set(after, present[own - 1])
+    for seat in roster.seats.values():
+        listed = roster.founders.get(seat.name, ()) if peers[seat.id].connected else ()
+        if are_minority(listed, map(seat_of, after)) and not are_minority(listed, map(seat_of, present)):
+            raise Refused(
+                f"{seat.name} runs with --new, and lists only {' and '.join(listed)}: that would be no majority, and "
+                "with empty directories would found a second cell. First append a [[replica]] table for each new "
+                "voter to its file, or start it without --new")
 
 
 async def _propose(context: Context, members: list[Member]) -> None:

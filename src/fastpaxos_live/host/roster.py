@@ -183,6 +183,7 @@ class Roster:
         # By name: when the process began (wall clock); 0: only the configuration says so. The log doesn't record them.
         self.witnesses = {name: max(1, wall_ms()) * (name == data_dir.meta.replica) for name in witnesses}
         self.witness_ids: frozenset[int] = frozenset()  # of those that are reachable, or this replica
+        self.founders: dict[str, tuple[str, ...]] = {}  # by name: whom it lists, if it is a founder (`founding.py`)
         self._founding = 0  # by the own log
         self._dissenters: dict[str, _Dissenter] = {}  # by name, since a configuration may have other ids than the log
         self._rivals: dict[str, _Dissenter] = {}  # likewise

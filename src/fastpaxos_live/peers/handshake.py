@@ -34,6 +34,7 @@ keys. The other lines are:
 
 * `fsync_logged`: the log has the policy of the cell, so `fsync` is not compared.
 * `witness`: the sender is one, since that wall time. Of two that would be a majority, the later one ends.
+* `founds_with`: the sender would found a cell with these members, if all had empty disks (`host/founding.py`).
 * `generation`, `origin`, `founding` and `epoch`: the lineage of the sender's log.
 * `written_ms`: a wall time after which it has taken no write.
 * `process` and `lives=RUN:INSTANCE,...`: a random number of this run, and how far the disk got in its runs.
@@ -88,6 +89,7 @@ _MAC_BYTES = 32
 _LEVEL_END = 1 << 16
 _APPLIED = "members_applied"
 _WITNESS = "witness"
+_FOUNDS_WITH = "founds_with"
 _SHORT_BYTES = HEADER_BYTES + 32  # a CHALLENGE or a PROOF
 _TLS_ALERT, _TLS_HANDSHAKE = b"\x15\x03", b"\x16\x03"  # how such records begin
 _NAMES = {CHALLENGE: "CHALLENGE", PROOF: "PROOF", HELLO: "HELLO"}
@@ -114,6 +116,7 @@ class Seating(Protocol):
     is_dismissed: bool
     refusals: Refusals
     witnesses: dict[str, int]
+    founders: dict[str, tuple[str, ...]]
 
     def poll(self) -> None: ...
     def hear(self, peer: int, theirs: Membership, is_applied: bool) -> None: ...
@@ -450,6 +453,8 @@ class Greeter:
         terms = self._terms
         lines = terms.said() | self.tokens.lines
         lines |= {FSYNC_LOGGED: "1"} if self.is_fsync_logged() else {}
+        if self._roster is not None and (listed := self._roster.founders.get(self._name)):
+            lines[_FOUNDS_WITH] = ",".join(listed)
         hello = Hello(terms.cell_id, self._own, self._name, self._incarnation, lines, members=self._known())
         if self._roster is not None and hello.members is not None:
             hello = hello._replace(is_applied=self._roster.is_durably_applied())
@@ -517,6 +522,7 @@ class Greeter:
         if self._roster is not None:
             self._roster.meet(hello.replica, hello.past.epoch)
             self._roster.meet_witness(hello.name, hello.witness_since_ms)
+            self._roster.founders[hello.name] = tuple(hello.settings.get(_FOUNDS_WITH, "").replace(",", " ").split())
         if dialled is None:
             self._counters[hello.replica, hello.disk_id, hello.channel] = hello.counter
 

@@ -101,13 +101,14 @@ class ServeError(Exception):
 
 def run(
     config: CellConfig, name: str, *, new: bool, core: str, log_level: str = "info", log_format: str = "text",
-    restart: Restart | None = None, known: Membership | None = None, is_sole_founder: Callable[[], bool] | None = None,
+    restart: Restart | None = None, known: Membership | None = None,
+    founders: Callable[[], tuple[str, ...]] | None = None,
 ) -> int:
     """Serve until SIGINT or SIGTERM, and end the process. If it never served, return the exit code.
 
     `new` formats the data directory first. Where the next start helps, `restart` makes it; without one the exit code
-    is AGAIN. A replica that has joined got `known` from the cell. One that starts as a sole founder
-    (`host/founding.py`) has `is_sole_founder`, which reads its configuration again.
+    is AGAIN. A replica that has joined got `known` from the cell. One that starts as a founder
+    (`host/founding.py`) has `founders`, which reads its configuration again.
     """
     blocked = signal.pthread_sigmask(signal.SIG_BLOCK, STOPS)  # before the first thread: see StopRequest
     stop = StopRequest()
@@ -125,7 +126,7 @@ def run(
         # libuv opens an io_uring for each loop, and from 1.50 on nothing turns that off.
         run_loop = uvloop.run if config.limits.io_uring else asyncio.run
         run_loop(serve(
-            config, name, stop, new=new, core=core, restart=restart, known=known, is_sole_founder=is_sole_founder))
+            config, name, stop, new=new, core=core, restart=restart, known=known, founders=founders))
     except Stopped:
         log.info("stopped before it served")
     except (ServeError, LevelUnsupported, *REFUSALS) as error:
@@ -165,7 +166,7 @@ def go_on(restart: Restart, stop: StopRequest, reason: Exception) -> int:
 
 async def serve(
     config: CellConfig, name: str, stop: StopRequest, *, new: bool, core: str, restart: Restart | None = None,
-    known: Membership | None = None, is_sole_founder: Callable[[], bool] | None = None,
+    known: Membership | None = None, founders: Callable[[], tuple[str, ...]] | None = None,
 ) -> None:
     """Run one replica until it is asked to stop or must not go on; then end the process, or restart it.
 
@@ -208,8 +209,8 @@ async def serve(
     code = 0
     try:
         process = Process(config, me, secret, runtime, host, stop, core, listening, certificates)
-        if is_sole_founder is not None:
-            host.run_as_sole_founder(is_sole_founder)
+        if founders is not None:
+            host.run_as_founder(founders)
         await process.run(stop)
         log.info("stopped")
     except Fatal as error:

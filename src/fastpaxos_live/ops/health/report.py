@@ -102,7 +102,7 @@ def _hinted(
             name = str(info["replica"])
             found.append(finding_of(
                 "sole_founder", health.HINT,
-                f"{name} runs with --new, and its file lists no other replica, so on an empty disk it would found a "
+                f"{name} runs with --new, and its file lists only a minority, which on empty disks would found a "
                 "second cell: append the other voters to that file, as `member list --toml` prints them", [name]))
         if count := info.get("io_threads_suggested"):
             said = f"the loop of {info['replica']} is saturated while cores are idle"

@@ -14,6 +14,7 @@ from ...host.cluster.slots import Range, Slots, owned
 from ...host.cluster.state import Cell as OtherCell
 from ...host.cluster.state import State
 from ...host.handover import Failover
+from ...host.founding import founds_second_cell
 from ...host.host import Host
 from ...host.pushes.hub import Hub, PushCounts
 from ...host.saving import Saving
@@ -110,7 +111,7 @@ class View:
     masterless_s: int = -1  # as `Sentinel.masterless_s`, while no master is known
     transfer: Progress | None = None  # while this replica needs a peer's snapshot
     readers: Readers | None = None
-    is_sole_founder: bool = False  # as in `host/founding.py`
+    founds_second_cell: bool = False  # as in `host/founding.py`
 
     @cached_property
     def slots(self) -> defaultdict[int, Slots]:
@@ -243,7 +244,7 @@ class Viewer:
             offset_ms=replica.cell_clock().offset_ms,
             shared=self._shared,
             without_backup=self._gate.without_backup,
-            is_sole_founder=host.context.is_sole_founder,
+            founds_second_cell=founds_second_cell(host.context),
             now=host.runtime.now(),
             masterless_s=-1 if status["master"] else self._masterless_s(),
             transfer=host.transfers.progress() if not status["caught_up"] and replica.lacks() else None,

@@ -167,9 +167,9 @@ cell_section = Section(
     ),
     Field(
         "founds_second_cell",
-        lambda v: 1 if v.is_sole_founder and len(v.cell.voters) > 1 else None,
-        "1 if the replica runs with `--new`, and its file lists "
-        "[none of the other voters](../operate/members.md#when-a-cell-of-one-grows). Otherwise the field is absent.",
+        lambda v: 1 if v.founds_second_cell else None,
+        "1 if the replica runs with `--new`, and its file lists a minority of "
+        "[the voters](../operate/members.md#replicas-that-run-with---new). Otherwise the field is absent.",
     ),
     Field(
         "users_without_backup",
