@@ -243,6 +243,7 @@ class Cell:
         self.witnesses = set(witnesses)
         self.password = password
         self._environ = inherited() | ({"FASTPAXOS_REQUIREPASS": password} if password else {})
+        self._environ["FPL_TRUSTS_CLOCK"] = "1"  # or a restart would wait for that on a machine that has just booted
         if password and not secret:
             self._environ["FASTPAXOS_INSECURE"] = "true"
         if "bootstrap" not in (settings or {}):  # a test may start only a majority; `start` gives `--new` only once

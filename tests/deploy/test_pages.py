@@ -199,7 +199,8 @@ os.execv(sys.argv[1], sys.argv[1:])
 def test_a_replica_does_nothing_that_the_unit_forbids(site: Site) -> None:
     """It rebuilds from a snapshot, serves, sends a backup and stops, under a trace."""
     unit, db2, service = Unit((DEPLOY / "fastpaxos.service").read_text()), site.machines["db2"], site.services["db2"]
-    allowed = allowed_calls(unit.get("SystemCallFilter"))
+    group, *calls = unit.get("SystemCallFilter").split()
+    allowed = allowed_calls(group) | {*calls}
     db2.run("install -o fastpaxos /dev/null /run/trace")
     service.wrapper = [sys.executable, "-c", DENY_WRITE_EXECUTE]
     service.wrapper += [require_tool("strace"), "--daemonize", "--follow-forks", "--output=/run/trace"]

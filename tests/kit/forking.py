@@ -19,6 +19,8 @@ from threading import Lock
 
 from tests.kit import reaper
 
+from fastpaxos_live.config.environment import TRUSTS_CLOCK
+
 ENVIRONMENT = dict(os.environ)
 
 
@@ -26,6 +28,7 @@ def launch(command, **options):
     """Do what Popen does for `Cell.start`."""
     # Any other variable may be one that the loader, the interpreter or an import reads.
     changed = {name for name, _ in options["env"].items() ^ ENVIRONMENT.items()}
+    changed.discard(TRUSTS_CLOCK)
     if "--with-parent" in command or not all(name.startswith(("FASTPAXOS_", "PYTEST_")) for name in changed):
         return subprocess.Popen(command, **options)
     return Forked(command, options["env"], options["stdout"])

@@ -6,6 +6,7 @@ import socket
 import struct
 import subprocess
 import threading
+import time
 from contextlib import contextmanager, suppress
 from pathlib import Path
 
@@ -19,6 +20,7 @@ PIDFD_GETFD, SO_ATTACH_FILTER = 438, 26
 PIDFD_OPEN = 434  # some builds of Python have no os.pidfd_open
 LOAD, LOAD_LENGTH, JUMP_IF_GREATER, RETURN, RANDOM = 0x20, 0x80, 0x25, 0x06, 0xFFFFF038  # of classic BPF
 ALL = 0xFFFFFFFF
+UNSYNCHRONISED_US = 16_000_000
 SMALL_MACHINE = """
 #define _GNU_SOURCE
 #include <dlfcn.h>
@@ -41,6 +43,18 @@ class Clocks:
     def set(self, ahead_s):
         with self._path.open("r+b") as file:
             file.write(struct.pack("q", ahead_s))
+
+    def boot(self, seconds_ago, error_us=UNSYNCHRONISED_US):
+        """Pretend that the machine has booted then, with that estimate of its clock's error; -1: it gives none."""
+        with self._path.open("r+b") as file:
+            file.seek(16)
+            file.write(struct.pack("qq", int(time.clock_gettime(time.CLOCK_BOOTTIME)) - seconds_ago, error_us))
+
+    def synchronise(self):
+        self.set(0)
+        with self._path.open("r+b") as file:
+            file.seek(24)
+            file.write(struct.pack("q", 1000))
 
 
 def small_machine(folder, size):

@@ -26,6 +26,7 @@ CONFIG = "FASTPAXOS_CONFIG"
 NAME = "FASTPAXOS_NAME"
 REPLICAS = "FASTPAXOS_REPLICAS"
 WITNESS = "FASTPAXOS_WITNESS"
+TRUSTS_CLOCK = "FPL_TRUSTS_CLOCK"  # for the replicas of local cells, which don't wait for their clock after a boot
 SECRET = "FASTPAXOS_SECRET"  # the digits themselves; as in most images, the name of their file is in ..._FILE
 VALUES_OF_FILES = {"secret": SECRET, "requirepass_file": REQUIREPASS}  # these stand for the files of those keys
 # Read by the commands, as their options. FASTPAXOS_CORE yields to the file, unlike the others.

@@ -116,6 +116,7 @@ class Facts(Struct, frozen=True, omit_defaults=True):
     saved: Saved | None = None  # only in a cell with a witness
     wanted: Wanted | None = None
     founds_with: Annotated[tuple[Text, ...], Meta(max_length=REPLICAS_MAX)] = ()  # its list as a founder (founding.py)
+    awaits_clock: bool = False  # it stays out of elections until its wall clock is synchronised (timekeeper.py)
 
     @property
     def is_fit(self) -> bool:

@@ -229,7 +229,8 @@ class Health:
             login=self.login, blocked=self.blocked, lost_files=self.lost_files, is_moved=self.is_moved,
             partners=partners, partners_s=partners_s, held_rate=self._link_speed.held_rate,
             faster=self._link_speed.faster(), saved=self.saved() if self.witnesses() else None, wanted=self.wanted,
-            founds_with=self._context.roster.founders.get(self._context.roster.name, ()))
+            founds_with=self._context.roster.founders.get(self._context.roster.name, ()),
+            awaits_clock=self.timekeeper.awaits_clock)
 
     def _refused(self) -> tuple[Refused, ...]:
         # Any host may knock at the port. Only one with the secret, or at a member's address, says anything of the cell.

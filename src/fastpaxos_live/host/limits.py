@@ -100,6 +100,7 @@ class HostLimits:
     probe_s: float = 30.0  # between two measurements of the followers' links meanwhile
 
     clock_s: float = 1.5  # for which a majority's clocks must be off, longer than `facts_s` (timekeeper.py)
+    boot_s: float = 60.0  # after the machine's boot, for which a replica waits for its clock to be synchronised
 
     # --- the scrubber of the disk (scrub.py)
     scrub_bytes_per_s: int = 1 << 20  # 0: there is none

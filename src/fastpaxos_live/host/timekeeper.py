@@ -7,6 +7,9 @@ After all replicas have stopped, nobody has a copy, and a slow wall clock can ma
 That lag is no step: the master makes it up as soon as it knows that a majority's clocks are further. But once a client
 relies on the lagging clock, or the master changes, the lag becomes an offset: a lock must never end early.
 
+A fast wall clock at that time would expire keys. So soon after a boot, a replica whose clock is not synchronised stays
+out of elections, until it has a copy or a master. The wait is bounded, since some machines never synchronise.
+
 A replica takes its copy from the master, or from a peer that has a later master's. A copy lags by its way, which is at
 most a round trip. If the replica's wall clock fits that span, it tells how long the way took; otherwise the copy keeps
 its lag. A winner that never served has no copy from that election: no client has used its clock, which could hide a
@@ -28,7 +31,7 @@ voter could put a majority's clocks more than a second beyond it. If a majority'
 the present offset again.
 """
 
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from typing import NamedTuple
 
 from ..interfaces import Status
@@ -75,6 +78,40 @@ class Timekeeper:
         self._first = _Reading(context.runtime.boot_us(), context.runtime.wall_ms())  # of this replica's wall clock
         self._walls: dict[int, _Wall] = {}  # by peer
         self._off_since: int | None = None
+        self._is_unsynchronised: Callable[[], bool] | None = None  # while this replica waits for its wall clock
+
+    @property
+    def awaits_clock(self) -> bool:
+        """Whether this replica stays out of elections, since its wall clock may be wrong."""
+        return self._is_unsynchronised is not None
+
+    def await_clock(self, is_unsynchronised: Callable[[], bool]) -> None:
+        """Stay out of elections for as long as the wall clock is in doubt. Call this before the first turn."""
+        if self._replica.highest() and self._is_booting() and is_unsynchronised():
+            self._is_unsynchronised = is_unsynchronised
+            self._replica.abstain(True)
+            self._context.log.warning(
+                "the clock is not synchronised, and a wrong one would expire keys: this replica waits for that, or for "
+                "a master, before it votes", seconds_after_boot=self._context.limits.boot_s)
+
+    def _is_booting(self) -> bool:
+        return self._context.runtime.boot_us() < self._context.limits.boot_s * 1e6
+
+    def _end_wait(self, status: Status, now: int) -> None:
+        if self._is_unsynchronised is None:
+            return
+        if self.number or status["master"]:
+            reason = "the cell has had a master"
+        elif not self._is_unsynchronised():
+            reason = "the clock is synchronised"
+        elif not self._is_booting():
+            reason = "the clock is still not synchronised"
+        else:
+            return
+        self._is_unsynchronised, self._first = None, _Reading(now, self._context.runtime.wall_ms())
+        self._replica.abstain(False)
+        self._context.touch()
+        self._context.log.info("this replica waits for its clock no longer", reason=reason)
 
     def clock_ms(self, now: int) -> int:
         """Return the master's clock as this replica has it; 0: it has none."""
@@ -91,8 +128,9 @@ class Timekeeper:
             return
         reading, known = _Reading(now, facts.wall_ms, max(round_trip_us, 0) // 1000), self._walls.get(facts.id)
         first = known.first if known and known.process == facts.process else reading
-        self._walls[facts.id] = _Wall(facts.process, first, reading)
-        if not self.number and not facts.clock_number:
+        if not facts.awaits_clock:
+            self._walls[facts.id] = _Wall(facts.process, first, reading)
+        if not self.number and not facts.clock_number and not self.awaits_clock:
             self._borrow_time(now)
         # A copy lags by its way here, so replicas must not keep copying each other's.
         is_same = facts.clock_number == self.number and facts.reign is not None
@@ -122,6 +160,7 @@ class Timekeeper:
 
     def look(self, status: Status, now: int) -> None:
         """As the master, make up a lag at once, and change the offset once it has been wrong for a while."""
+        self._end_wait(status, now)
         if status["serving"]:
             if not self.number:  # up to the latest time that a promise has shown, which was old when it came
                 self.lag = Lag(status["clock_refused_ms"] + 2 * CLOCK_APART_MS, status["epoch"])

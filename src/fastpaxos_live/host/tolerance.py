@@ -30,7 +30,7 @@ from .link_speed import SLOW_LINK, fast_successors
 PROBLEM, WARNING, NOTE = "problem", "warning", "note"
 """A problem takes away a voter or a link. A warning is something else that should be put right. A note is harmless."""
 
-CRASH_WAIT = "crash_wait"  # the kind of cause that /readyz repeats
+CRASH_WAIT, CLOCK_WAIT = "crash_wait", "clock_wait"  # the kinds of causes that /readyz repeats
 
 LEASE_SYNCS = 6  # a lease should last this many syncs, since each election needs several
 CLOCK_APART_MS = 1000  # from here on a new master distrusts a wall clock
@@ -237,6 +237,10 @@ class _Judge:
                 "too few have kept their data: see `fastpaxos-live recover --help` or restore a backup"
                 if self._has_lost_majority() else
                 "bring back the others; if their data is lost for good see `fastpaxos-live recover --help`")
+        elif waiting := [id for id in able if id in self.facts and self.facts[id].awaits_clock]:
+            yield self._cause(
+                CLOCK_WAIT, PROBLEM, waiting, "after a boot the election waits for a synchronised clock at {}",
+                "wait: that ends a minute after the boot. If it always takes so long run a time service such as chrony")
         else:
             yield from self._crash_wait(able)
 

@@ -250,6 +250,12 @@ class LogInterface(Protocol):
     def note_unlinked(self, is_unlinked: bool) -> None:
         """While the log's open file is lost and no other can be made, refuse entries as on a full disk."""
 
+    def abstain(self, abstains: bool) -> None:
+        """Begin or cease to stay out of elections, as with a stalled disk. Only a replica that is no master may begin.
+
+        It still takes the entries of a master. A turn must follow.
+        """
+
     def is_witness(self) -> bool:
         """Return `Config.witness`."""
 

@@ -19,7 +19,7 @@ import uvloop
 from msgspec import structs
 
 from ..config.cell import CellConfig, ReplicaConfig, cell_terms, replica_config
-from ..config.environment import misspelled_variables
+from ..config.environment import TRUSTS_CLOCK, misspelled_variables
 from ..config.logged import MAXMEMORY, evicts
 from ..config.memory import memory_bytes
 from ..config.password import with_password
@@ -81,6 +81,7 @@ from .tls.certificates import DAY_S, Certificates, certificates_of
 from .tls.clients import ClientHandshakes
 from .tls.session import Session
 from .unix_socket import UnixSocket
+from .wall_clock import is_unsynchronised
 
 log = structlog.get_logger()
 
@@ -211,6 +212,8 @@ async def serve(
         process = Process(config, me, secret, runtime, host, stop, core, listening, certificates)
         if founders is not None:
             host.run_as_founder(founders)
+        if not os.environ.get(TRUSTS_CLOCK):
+            host.health.timekeeper.await_clock(is_unsynchronised)
         await process.run(stop)
         log.info("stopped")
     except Fatal as error:

@@ -5,7 +5,7 @@ from dataclasses import dataclass
 
 from ..config.cell import CellConfig
 from ..host.facts import Facts
-from ..host.tolerance import CRASH_WAIT, Assessment, plain
+from ..host.tolerance import CLOCK_WAIT, CRASH_WAIT, Assessment, plain
 from ..interfaces import ReplicaDriver, Status
 
 WAITS = "a new cell waits for"
@@ -51,12 +51,12 @@ class Readiness:
             awaits_password=is_follower and not is_compared,
             is_blocked=is_follower and self.is_blocked(status["master"]),
             lost_files=self.lost_files(),
-            crash_wait="" if status["master"] else self._crash_wait(),
+            election_wait="" if status["master"] else self._election_wait(),
         )
 
-    def _crash_wait(self) -> str:
+    def _election_wait(self) -> str:
         causes = self.assess().causes if self.assess is not None else ()
-        return next((cause.text for cause in causes if cause.kind == CRASH_WAIT), "")
+        return next((cause.text for cause in causes if cause.kind in (CRASH_WAIT, CLOCK_WAIT)), "")
 
     def _learn_login(self, master: int) -> bool:
         # Returns whether `master_login` is that of this master.
@@ -78,7 +78,7 @@ def why_not_ready(
     awaits_password: bool = False,
     is_blocked: bool = False,
     lost_files: str = "",
-    crash_wait: str = "",
+    election_wait: str = "",
 ) -> str:
     """Return why the cell can't count on this replica in a majority right now, in one line; "" if it can.
 
@@ -98,7 +98,7 @@ def why_not_ready(
         (is_learner and not status["caught_up"], f"joining{behind}"),
         (is_learner, "a learner: it has caught up and awaits `member promote`"),
         (not status["incarnation"], f"rebuilding from its peers{behind}"),
-        (crash_wait, crash_wait),
+        (election_wait, election_wait),
         (not status["master"], "no master"),
         (status["serving"] and not has_majority, "the master hears no majority"),
         (not status["caught_up"], f"catching up{behind}"),

@@ -131,6 +131,9 @@ cdef class LogInterface:
     def note_unlinked(self, bint is_unlinked):
         log_note_unlinked(self.log, is_unlinked)
 
+    def abstain(self, bint abstains):
+        log_abstain(self.log, abstains)
+
     def forget_log(self, uint64_t instance, uint64_t position, uint64_t history=0):
         if not log_compacted(self.log) <= instance <= log_applied(self.log):
             raise ValueError("the instance must be applied, and not compacted yet")

@@ -51,6 +51,7 @@ cdef struct Log:
     Asking confirmation       # the rounds in which a majority confirms that this replica is still master
     SubLeases sub_leases            # the horizons of sub-leases: bounds for the master's clock while they last
     Serials serials                 # the serial numbers of published messages, which promises report to a new master
+    bint abstains                   # the machines take the disk for stalled, so that they stay out of elections
     bint announces_run              # the request of this master's long step has run; its BUSY frames say so
     bint has_heard_run              # another master's last BUSY said that the request of its long step has run
     CatchUp catchup                 # this replica catches up from a peer

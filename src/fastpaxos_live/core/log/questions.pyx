@@ -29,7 +29,11 @@ cdef inline uint64_t host_sent_at(Machines *s, uint64_t instance) noexcept nogil
 
 
 cdef inline bint host_stalled(Machines *s) noexcept nogil:
-    return disk_is_stalled(&(<Log *>s.host).disk, (<Log *>s.host).now)
+    return (<Log *>s.host).abstains or disk_is_stalled(&(<Log *>s.host).disk, (<Log *>s.host).now)
+
+
+cdef inline void log_abstain(Log *log, bint abstains) noexcept nogil:
+    log.abstains = abstains
 
 
 cdef inline bint host_needs_members(Machines *s) noexcept nogil:

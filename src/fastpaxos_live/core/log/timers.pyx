@@ -44,7 +44,7 @@ cdef uint64_t timers_wakeup(Log *log) noexcept nogil:
         at = s.election.deadline
     elif s.acceptor.state == ACCEPTOR_NONVOTING or s.witness:
         at = log.now + 2 * log.settings.beat_us
-    elif is_stalled:
+    elif is_stalled or log.abstains:
         at = log.now + log.disk.stall_us   # the write ends before that, or the next check waits as long
     else:
         at = election_due(s)

@@ -11,7 +11,7 @@ from .notes import REFUSALS, RIGHTS
 OK, FAILED, UNKNOWN = "ok", "failed", "unknown"
 
 CHECKS = {
-    "majority": ("a master has a majority", "no_majority no_master crash_wait"),
+    "majority": ("a master has a majority", "no_majority no_master crash_wait clock_wait"),
     "answers": ("each replica answers here, and is ready", "replica"),
     "voters": ("each voter acknowledges, and keeps up",
                "never_heard misspelled refused missing silent unheard unreported lagging rebuilding stopping starved"),

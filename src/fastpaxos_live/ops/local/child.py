@@ -9,7 +9,7 @@ import sys
 import time
 from pathlib import Path
 
-from ...config.environment import local_environment
+from ...config.environment import TRUSTS_CLOCK, local_environment
 from ...host.exits import AGAIN, STAY_DOWN
 
 STABLE_S = 10.0  # a replica that ran for so long is restarted at once, any other after a back-off
@@ -64,7 +64,7 @@ class Child:
                 stdout=log,
                 stderr=subprocess.STDOUT,
                 start_new_session=True,
-                env=local_environment(),
+                env=local_environment() | {TRUSTS_CLOCK: "1"},
             )
         self.answered = False
         self.restart_at = math.inf

@@ -64,6 +64,9 @@ class LogInterface:
     def note_unlinked(self, is_unlinked: bool) -> None:
         self.log.note_unlinked(is_unlinked)
 
+    def abstain(self, abstains: bool) -> None:
+        self.log.abstain(abstains)
+
     def forget_log(self, instance: int, position: int, history: int = 0) -> None:
         if not self.log.compacted() <= instance <= self.log.applied():
             raise ValueError("the instance must be applied, and not compacted yet")

@@ -166,6 +166,10 @@ class PaxosLog:
         self.events.reconfigure()
         self.disk.writing_since = self.time.now
 
+    def abstain(self, abstains: bool) -> None:
+        """See `interfaces.LogInterface.abstain`."""
+        self.questions.abstains = abstains
+
     def note_crash(self, partners: int, wait_us: int) -> None:
         """See `interfaces.LogInterface.note_crash`; `partners` has a bit for each replica."""
         self.events.raise_event(M.M_CRASHED, partners=partners, wait=wait_us)

@@ -42,6 +42,7 @@ class Questions:
     offers: dict[int, bytes] = field(default_factory=dict)  # values that came with promises, by instance
     commit_us: int = 0  # how long a majority took for the last entry of this master
     committed_at: int = 0
+    abstains: bool = False  # the machines take the disk for stalled, so that they stay out of elections
 
     def draw_jitter(self) -> None:
         self.jitter_us = self.random(self.settings.election_us)
@@ -59,7 +60,7 @@ class Questions:
         return self.entries.get(instance).sent
 
     def stalled(self) -> bool:
-        return self.disk.is_stalled(self.clock.now)
+        return self.abstains or self.disk.is_stalled(self.clock.now)
 
     def needs_members(self) -> bool:
         return self.members.needs_entry()

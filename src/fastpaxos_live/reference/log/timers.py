@@ -97,7 +97,7 @@ class Timers:
             at = m.election.deadline
         elif m.acceptor.state == M.ACCEPTOR_NONVOTING or m.witness:
             at = now + 2 * m.heartbeat_period
-        elif self.disk.is_stalled(now):
+        elif self.events.questions.stalled():
             at = now + self.disk.stall_us  # the write ends before that, or the next check waits as long
         else:
             at = M.election_due(m)

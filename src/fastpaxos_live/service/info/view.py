@@ -13,8 +13,8 @@ from ...host.cluster.agent import Agent
 from ...host.cluster.slots import Range, Slots, owned
 from ...host.cluster.state import Cell as OtherCell
 from ...host.cluster.state import State
-from ...host.handover import Failover
 from ...host.founding import founds_second_cell
+from ...host.handover import Failover
 from ...host.host import Host
 from ...host.pushes.hub import Hub, PushCounts
 from ...host.saving import Saving
