@@ -4,7 +4,6 @@ from collections.abc import Collection
 
 from ..codec.frames import members_decode
 from ..spec.formats import VOTER
-from ..spec.levels import LEVEL_WITNESS
 from .context import Context
 from .exits import NoWitness
 
@@ -12,19 +11,9 @@ _CURE = "start it without --witness, FASTPAXOS_WITNESS and `witness = true`"
 
 
 async def watch_witness(context: Context) -> None:
-    """Check the members and the level, until the process stops."""
-    replica, limits = context.replica, context.limits
-    hopeful_at = context.now()  # a new cell rises to its level in its first moments
+    """Check the members, until the process stops. No level ends a witness: a master raises one that is too low."""
     while not (problem := _majority(context)):
-        if (level := replica.levels().needed) >= LEVEL_WITNESS or not replica.status()["caught_up"]:
-            hopeful_at = context.now()
-        elif context.now() >= hopeful_at + limits.facts_age_s:
-            problem = (
-                f"a witness needs level {LEVEL_WITNESS}, and the cell has level {level}: {_CURE}, until "
-                "`fastpaxos-live upgrade finish` has raised that"
-            )
-            break
-        if await context.stopping.wait(limits.vote_check_s):
+        if await context.stopping.wait(context.limits.vote_check_s):
             return
     context.fail(NoWitness(problem))
 
