@@ -9,6 +9,7 @@ import subprocess
 import sys
 from contextlib import suppress
 from itertools import count
+from traceback import walk_stack
 
 import pytest
 import redis
@@ -45,13 +46,14 @@ class Striker:
         sys.settrace(None)
 
     def _trace(self, frame, event, _):
-        if not frame.f_code.co_filename.startswith((OURS, REDIS_PY)) or frame.f_code.co_name in FINALIZED:
+        if not frame.f_code.co_filename.startswith((OURS, REDIS_PY)):
             return None
         is_yield = event == "return" and frame.f_code.co_flags & (inspect.CO_GENERATOR | inspect.CO_COROUTINE)
         # The line `try:` has no instruction and no handler, and Python runs no signal's handler there.
         is_empty = event == "line" and frame.f_code.co_code[frame.f_lasti] == dis.opmap["NOP"]
         self.left -= event != "exception" and not is_yield and not is_empty
-        if self.left:
+        if self.left or any(one.f_code.co_name in FINALIZED for one, _ in walk_stack(frame)):
+            self.left = self.left or 1
             return self._trace
         sys.settrace(None)
         self.place = f"{event} at {frame.f_code.co_filename}:{frame.f_lineno}"
