@@ -151,10 +151,10 @@ class AsyncLine(asyncio.BufferedProtocol):
     def resume_writing(self) -> None:
         self._progress_at = time.monotonic()
 
-    def get_buffer(self, sizehint: int) -> bytearray:
+    def get_buffer(self, sizehint: int) -> memoryview:
         if not self._room.startswith(_EMPTY):  # an exception has come between the transport's read and `buffer_updated`
             self.close()
-        return self._room
+        return memoryview(self._room)  # asyncio's TLS reads into slices of it, which must not be copies
 
     def buffer_updated(self, nbytes: int) -> None:
         try:
@@ -173,7 +173,7 @@ class AsyncLine(asyncio.BufferedProtocol):
                 reply = reader.gets()
             except UnicodeDecodeError as error:  # hiredis has read the whole reply
                 reply = error.with_traceback(None)
-            except Exception as error:
+            except (redis.InvalidResponse, TypeError, ValueError, LookupError, MemoryError) as error:  # of the reply
                 reply = redis.InvalidResponse(str(error))
             if reply is INCOMPLETE:
                 return
