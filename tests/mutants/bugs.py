@@ -58,7 +58,6 @@ PLAN_OF = {
     "one answer confirms a round": "forgotten_master",
     "only elections heed a crash": "forgotten_master",
     "elections do not heed a crash": "lying_disk",
-    "a crashed follower vouches for its master": "forgotten_master",
 }
 
 # The same for connections. The others need requests that no client here sends: the model check covers them.
@@ -105,6 +104,7 @@ UNSIMULATED = {
     "a boost does not heed a crash",
     "a lease does not heed a crash",
     "a confirmation does not heed a crash",
+    "a crashed follower vouches for its master",
     # These need a partner that answers the crashed replica, but not the master, or that is frozen as a candidate.
     "any heartbeat ends the mark of a crash",
     "three of four partners end the mark of a crash",

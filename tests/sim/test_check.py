@@ -577,3 +577,15 @@ def test_learned_and_not_chosen():
     for instance, value in ((1, 12), (2, 11)):
         with pytest.raises(Violation, match="not chosen"):
             chosen.learned(3, instance, value)
+
+
+def test_a_vote_against_a_forgotten_promise_chooses_nothing():
+    chosen = Chosen(3)
+    chosen.accepted(2, 20, 1, 0xB)
+    chosen.forget_promise(3, 0, 20)
+    chosen.accepted(1, 10, 1, 0xA)
+    chosen.accepted(3, 10, 1, 0xA)
+    with pytest.raises(Violation, match="that is not chosen"):
+        chosen.learned(1, 1, 0xA)
+    chosen.accepted(3, 20, 1, 0xB)
+    chosen.learned(1, 1, 0xB)

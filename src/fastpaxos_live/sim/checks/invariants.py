@@ -95,6 +95,8 @@ class Chosen:
         self._values: dict[int, tuple[int, int]] = {}  # chosen: instance -> number, value's checksum
         self._entries: dict[int, bytes] = {}  # the members entries among all values, by checksum
         self._configurations = [(0, self.voters)]  # each with the instance that brought it
+        self._newest = 0  # the highest number of any acceptance
+        self._forgotten: dict[Vote, int] = {}  # the promise that each lying disk has lost
 
     def voters_at(self, instance: int) -> Voters:
         """Return the configuration that decides an instance, up to the one after the mark."""
@@ -105,10 +107,15 @@ class Chosen:
         checksums = [checksum for votes in self._votes.values() for checksum, _ in votes.values()]
         return [voters_of(self._entries[checksum]) for checksum in checksums if checksum in self._entries]
 
+    def forget_promise(self, replica: int, disk_id: int, number: int) -> None:
+        """Record that a disk has lost this promise. If it has elected a master, votes against it choose nothing."""
+        self._forgotten[replica, disk_id] = max(number, self._forgotten.get((replica, disk_id), 0))
+
     def accepted(
         self, replica: int, number: int, instance: int, checksum: int, disk_id: int = 0, members: bytes = b""
     ) -> None:
         """Record that `replica` has durably accepted the value with this checksum; `members`: it is that entry."""
+        self._newest = max(self._newest, number)
         chosen = self._values.get(instance)
         if chosen is not None:
             if number > chosen[0]:
@@ -119,7 +126,8 @@ class Chosen:
         known, who = self._votes.setdefault(instance, {}).setdefault(number, (checksum, set()))
         if known != checksum:
             raise Violation(f"number {number_text(number)} proposed two values at instance {instance}")
-        who.add((replica, disk_id))
+        if number >= min(self._newest, self._forgotten.get((replica, disk_id), 0)):
+            who.add((replica, disk_id))
         while instance == self.mark + 1 and self._choose(instance):
             instance += 1
 

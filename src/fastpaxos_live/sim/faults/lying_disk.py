@@ -113,7 +113,8 @@ def _forget(
 
 
 def _roll_back(ctx: FaultContext, liar: Node, files: dict[str, bytes]) -> None:
-    world = ctx.world
+    world, view = ctx.world, ctx.world.check.views[liar.id]
+    world.check.chosen.forget_promise(view.replica_id, view.disk_id, view.kept)
     liar.roll_back(files)
     liar.damage, liar.sure = ctx.name, False
     if ctx.random.random() < 0.5:  # the mark must outlast a process

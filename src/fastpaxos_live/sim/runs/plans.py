@@ -98,7 +98,7 @@ def draw_plan(random: Draws) -> Plan:
         frozen = {"vm_pause": random["vm_pause"].choice((3, 10)) * plan.lease_us}
         plan = replace(plan, quorum_reads=True, faults=plan.faults | frozen)
         if random.happens("lying disk", _LYING_SHARE):
-            plan = _with_lying_disk(plan, 4 * plan.lease_us)
+            plan = _with_lying_disk(plan, plan.lease_us)
     plan = _with_sickness(random, plan)
     return _with_changes(random, plan) if random.happens("members", MEMBERS_SHARE) else plan
 
