@@ -59,7 +59,7 @@ class CrashRecord:
             record = meta.crashed and not self._has_caught_up(), self._absent(peer_facts)
             if meta.level < LEVEL_CRASHES or record == (meta.crashed, meta.absent):
                 continue
-            with suppress(OSError, RuntimeError):  # the next round tries again
+            with suppress(OSError):  # the next round tries again
                 await context.run(data_dir.record_crash, *record)
 
     def _report_expiry(self) -> None:
