@@ -3,7 +3,6 @@
 import pytest
 from tests.kit.cells import Cell, bulk
 
-from fastpaxos_live.spec.levels import LEVEL_CONFIRM
 from fastpaxos_live.testing import request
 
 MIB = 1 << 20
@@ -19,7 +18,7 @@ def started(core: str, **settings: int) -> tuple[Cell, int, int, int]:
     cell[master].feed_client(0, request(b"MSET", b"a", b"value-a", b"b", b"value-b"))
     assert cell.reply(master, 0) == b"+OK\r\n"
     cell.run(60)
-    first, second = [id for id in cell.ids if id != master]
+    first, second, *_ = [id for id in cell.ids if id != master]
     return cell, master, first, second
 
 
@@ -42,9 +41,9 @@ def test_a_reply_that_is_lost_with_the_lease_is_not_replaced_by_the_next_one(cor
 
 def test_a_stream_that_ends_with_something_owed_ends_its_client(core: str) -> None:
     """The master reads for a stream, and loses its mastership before the lease covers the read."""
-    cell, master, first, second = started(core, level_max=LEVEL_CONFIRM - 1)  # the follower does not confirm it
-    peers = [(master, first, 0), (master, second, 0), (first, master, 0), (second, master, 0)]
-    cell.cut.update(peers)  # no heartbeats; requests and replies still pass
+    cell, master, first, _ = started(core, replicas=5)  # so the follower alone does not confirm it
+    links = [(master, other, channel) for other in cell.ids for channel in (0, 1) if (other, channel) != (first, 1)]
+    cell.cut.update(links, [(to, id, channel) for id, to, channel in links])  # only requests and replies still pass
     cell.run(520)
     cell[first].feed_client(0, request(b"GET", b"a"))
     cell.run(20)
