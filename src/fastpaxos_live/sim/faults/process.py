@@ -115,13 +115,38 @@ def _bounce(ctx: FaultContext, node: Node) -> None:
 
 def pause(ctx: FaultContext) -> str | None:
     """Pause a process between two turns. If that outlasts its election timeout, its clients may give up."""
+    return _pause(ctx, ctx.target(), ctx.leases(0.2, 2.5))
+
+
+def hang(ctx: FaultContext) -> str | None:
+    """Pause a process for longer than its election timeout. Clients turn to it meanwhile, and give up."""
     node = ctx.target()
+    if node.replica is None or node.is_witness:
+        return None
+    said = _pause(ctx, node, int(_stall_us(node) * ctx.random.uniform(1.1, 2)))
+    for client in _clients(ctx):
+        if ctx.random.random() < GIVES_UP:
+            client.turn_to(node.id)
+    return said
+
+
+def _clients(ctx: FaultContext) -> list[Client]:
+    # Also those whose connections wait at a paused replica.
+    links = [link for node in ctx.nodes() for link in node.links.values()]
+    links += [item[1] for node in ctx.nodes() for item in node.turns.inbox if item[0] == "open_client"]
+    return [link.client for link in links if isinstance(link.client, Client) and link.client.link is link]
+
+
+def _stall_us(node: Node) -> int:
+    return int(STALL_MARGIN * max(node.lease_us, node.world.plan.patience_us * node.settings.lease_percent // 100))
+
+
+def _pause(ctx: FaultContext, node: Node, time: int) -> str | None:
     if node.replica is None:
         return None
-    world, time = ctx.world, ctx.leases(0.2, 2.5)
-    stall_us = int(STALL_MARGIN * max(node.lease_us, world.plan.patience_us * node.settings.lease_percent // 100))
-    if time > stall_us and world.now >= node.paused_until and not node.turns.in_turn:
-        world.after(ctx.random.randint(stall_us, time), _give_up, ctx, node, node.boots, world.now)
+    world = ctx.world
+    if time > _stall_us(node) and world.now >= node.paused_until and not node.turns.in_turn:
+        world.after(ctx.random.randint(_stall_us(node), time), _give_up, ctx, node, node.boots, world.now)
     node.pause(time)
     return f"replica {node.id} for {time} us"
 
@@ -134,9 +159,8 @@ def _give_up(ctx: FaultContext, node: Node, boots: int, since: int) -> None:
         epochs = [each.replica.status()["epoch"] for each in ctx.nodes() if each.replica is not None]
         return is_paused() and (not node.serving or max(epochs, default=0) > node.replica.status()["epoch"])
 
-    for link in node.links.values() if is_paused() and ctx.world.faulty else ():
-        client = link.client
-        if isinstance(client, Client) and client.link is link and client.asked and ctx.random.random() < GIVES_UP:
+    for client in _clients(ctx) if is_paused() and ctx.world.faulty else ():
+        if client.link.node is node and client.asked and ctx.random.random() < GIVES_UP:
             client.give_up(since, is_stalled)
 
 
@@ -273,5 +297,5 @@ def drift(ctx: FaultContext) -> str:
 
 KINDS: tuple[Fault, ...] = (
     crash, sigterm, outage, crash_sending, crash_all, quick_restart, pause, vm_pause, stall, slow_disk, wall_jump,
-    wall_wrong, drift, stall_holder, walls_set, throttle, blackout, kill_client, crash_publishing,
+    wall_wrong, drift, stall_holder, walls_set, throttle, blackout, kill_client, crash_publishing, hang,
 )  # fmt: skip

@@ -375,6 +375,11 @@ class Client:
             self._next_node()
             self._leave()
 
+    def turn_to(self, node: int) -> None:
+        """Leave the connection, and make the next one to that machine."""
+        self.at_node = node - 1
+        self._leave()
+
     def give_up(self, since: int, is_stalled: Callable[[], bool]) -> None:
         """Close the connection to a replica that has been paused since then, as a client with a short timeout does.
 

@@ -35,7 +35,7 @@ NOT_IN_SWARM = frozenset((
     "zero_end", "upgrade", "downgrade", "finish", "first_start", "wipe_majority", "change_members", "disturb_change",
     "oversleep", "removed_returns", "cut_followers", "hang_follower", "stall_holder", "hidden_rollback", "late_nack",
     "walls_set", "throttle", "retune", "power_retuned", "blackout", "kill_client", "trial", "zero_tail",
-    "zero_after_power", "stale_value", "fall_behind", "lose_cache", "forget_successor", "crash_publishing",
+    "zero_after_power", "stale_value", "fall_behind", "lose_cache", "forget_successor", "crash_publishing", "hang",
 ))  # fmt: skip
 NOT_IN_BASIC = frozenset(("disk_hang", "wall_wrong"))
 DRAWN = tuple(kind for kind in FAULTS if kind not in NOT_IN_SWARM)
@@ -52,6 +52,7 @@ COLLECTIONS_SHARE = 0.5  # in which clients use collections
 QUEUES_SHARE = 0.5  # in which consumers wait for jobs
 ALWAYS_NEW_SHARE = 0.25  # in which each start has --new
 SICK_SHARE = 0.12  # in which all clocks are corrected; as many with starved replicas, and with slow syncs
+_HANGS_SHARE = 0.25  # in which replicas hang, and their clients give up
 _FROZEN_SHARE = 0.3  # in which reads are confirmed, and machines are frozen with their clocks
 _LYING_SHARE = 0.4  # of those, in which a disk forgets the successor of a frozen master
 _LONG_FRAMES_SHARE = 0.25  # in which frames of a few KiB count as long
@@ -72,6 +73,8 @@ def draw_plan(random: Draws) -> Plan:
     plan = replace(plan, snapshot_us=random["snapshot_us"].choice((0, 0, 0, 200_000)))
     if random.happens("hand-overs", HAND_OVER_SHARE):
         plan.faults["failover"] = random["failover"].choice((2, 6)) * plan.lease_us
+    if random.happens("hangs", _HANGS_SHARE):
+        plan.faults["hang"] = random["hang"].choice((5, 12)) * max(plan.lease_us, plan.patience_us)
     if random.happens("scripts", SCRIPTS_SHARE):
         plan = replace(plan, scripts=0.5)
     if random.happens("feed", WATCHERS_SHARE):
