@@ -319,12 +319,10 @@ cdef void world_act(World *w, uint32_t kind, uint32_t r, uint32_t arg) noexcept 
     elif kind == HOLD:
         world_read(w, n)
     elif kind == LIE:
-        w.used.lies += 1
         world_lie(w, n)
     elif kind == KEEP:
         world_store_lease(w, n)
     elif kind == LOSE:
-        w.used.losses += 1
         world_lose(w, n)
     elif kind == JOIN:
         m.type = M_REJOIN

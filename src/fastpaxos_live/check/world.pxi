@@ -56,7 +56,8 @@ cdef struct Node:
     Waiting waiting[WAITING_MAX]
 
 cdef struct Used:          # how much of each bound the steps so far have used
-    uint8_t crashes, stands, boosts, submits, beats, losses, cuts, installs, leaves, changes, borrows, parts, reads, lies
+    uint8_t crashes, stands, boosts, submits, beats, losses, cuts, installs, leaves, changes, borrows, parts
+    uint8_t reads, lies
 
 cdef struct World:
     Node nodes[REPLICAS_MAX + 1]
@@ -613,6 +614,7 @@ cdef void world_lie(World *w, Node *n) noexcept nogil:
     cdef Message m = node_event(n, M_CRASHED)
     cdef uint32_t i, kept = 0
     cdef uint64_t known = n.disk_promised, used = n.machines.coordinator.number
+    w.used.lies += 1
     n.lies = not n.lies
     if n.lies:
         return
@@ -641,6 +643,7 @@ cdef void world_send_token(World *w, Node *n) noexcept nogil:
 
 cdef void world_lose(World *w, Node *n) noexcept nogil:
     # The replica starts with an empty disk. Others may have counted its lost entries before.
+    w.used.losses += 1
     memset(n.disk, 0, sizeof(n.disk))
     memset(n.snapshot, 0, sizeof(n.snapshot))
     n.disk_promised = n.disk_reign = n.disk_last = n.disk_chosen = n.told = n.base = 0
