@@ -136,6 +136,18 @@ def test_tasks_share_two_connections_and_get_their_own_replies(cell, run):
     wait_until(lambda: not connections(cell, "sharing"), "the lines to close")
 
 
+def test_a_reply_of_many_tls_records_comes_whole(tmp_path):
+    value = random.Random(1).randbytes(1 << 20)
+
+    async def main():
+        async with AsyncClient(cell.addresses(), ssl_ca_certs=str(cell.tls_dir / "ca.crt")) as client:
+            await client.mset({"long": value, "short": "s"})
+            assert await asyncio.gather(*map(client.get, ["long", "short"] * 2)) == [value, b"s"] * 2
+
+    with Cell(tmp_path, replicas=1, fsync="never", tls=True) as cell:
+        asyncio.run(main()), uvloop.run(main())
+
+
 def test_cancelled_tasks_leave_the_replies_of_the_others_alone(cell):
     chance = random.Random(7)
 

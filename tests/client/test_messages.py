@@ -1,9 +1,12 @@
 """The clients' messages: each is published once, and a subscription counts from its return on."""
 
+import errno
 from contextlib import closing
+from itertools import count
 
 import pytest
 import redis
+from bench.systems.disks import Call, Disks, Fault
 from tests.cell.test_like_redis_py import KINDS, using
 from tests.kit.proxies import Wire
 
@@ -80,6 +83,22 @@ def test_a_cell_that_takes_no_writes_takes_messages(cell, heard, kind, has_sessi
         finally:
             admin.config_set("maxmemory", 0)
         assert heard() == [b"0", b"1"]
+
+
+@pytest.mark.long
+def test_a_full_disk_stops_no_message(tmp_path):
+    disks = Disks(tmp_path, 1)
+    with Cell(tmp_path / "cell", 1, limits={"segment_bytes": 1 << 17}, env=disks.env) as cell:
+        with Client(cell.addresses()) as old, Client(cell.addresses()) as new, old.pubsub() as subscriber:
+            subscriber.subscribe("c")
+            subscriber.get_message(timeout=WAIT_S)
+            disks.strike(Fault("*.new", Call.WRITE, errno.ENOSPC))
+            with pytest.raises(redis.ResponseError, match="disk full"):
+                for number in count():
+                    old.set(number, bytes(1000))
+            for number, client in enumerate([old, new] * 2):
+                assert client.publish("c", number) == 1
+                assert subscriber.get_message(timeout=WAIT_S)["data"] == b"%d" % number
 
 
 @pytest.mark.long

@@ -166,7 +166,7 @@ class Cell:
                 self.sessions.append(session)
                 return None
             session.number += 1
-            args = "FPL.SESSION", session.id, session.number, *args
+            args = "FPL.SESSION", session.id, str(session.number), *args  # texts alone are packed faster
         is_slow = plan.needs_time or plan.in_session and session is None  # as in `_once`
         return First(self, address, session, replica, args, replicas.slow_s if is_slow else 0.0)
 

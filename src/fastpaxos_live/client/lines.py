@@ -4,7 +4,7 @@ Nothing here repeats a request. The lines of asyncio are in `async_lines`.
 """
 
 import select
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Sequence
 from typing import Any
 
 import hiredis
@@ -14,6 +14,7 @@ from redis._parsers import BaseParser
 INCOMPLETE = object()
 CLOSED = "Connection closed by server."
 _READ_BYTES = 64 << 10
+_TEXTS = frozenset({bytes, str})
 
 
 def reader_for(given: dict[str, Any]) -> hiredis.Reader:
@@ -27,15 +28,15 @@ def reader_for(given: dict[str, Any]) -> hiredis.Reader:
     )
 
 
-def pack(words: Iterable[Any], encode: Callable[[Any], Any]) -> bytes:
+def pack(words: Sequence[Any], encode: Callable[[Any], Any]) -> bytes:
     """Return a request. Texts become UTF-8, and `encode` converts other types. Raises what that does, UnicodeError."""
     # hiredis crashes if the `repr` of a number raises, as it does for a huge one or at a signal, and likewise for the
     # buffer of a subclass of bytes. Some releases ignore the strides of a memoryview.
-    texts = [
-        one if (kind := type(one)) is str or kind is bytes else repr(one) if kind is int else b"%b" % encode(one)
-        for one in words
-    ]
-    return hiredis.pack_command(tuple(texts))  # type: ignore[arg-type]  # it takes any number of them
+    if not _TEXTS.issuperset(map(type, words)):
+        words = [
+            one if (kind := type(one)) in _TEXTS else repr(one) if kind is int else b"%b" % encode(one) for one in words
+        ]
+    return hiredis.pack_command(tuple(words))  # type: ignore[arg-type]  # it takes any number of them
 
 
 class Packer:

@@ -47,7 +47,7 @@ def _plain_request(stack: Stack) -> tuple[Args, Plan | None]:
     plans: set[Plan | None] = set()
     for args, options in stack:
         plans.add(None if options and (EMPTY_RESPONSE in options or NEVER_DECODE in options) else PLANS.get(args[0]))
-        words += b"THEN", len(args)
+        words += b"THEN", str(len(args))  # texts alone are packed faster
         words += args
     fits = len(stack) <= PARTS_MAX and len(words) <= REQUEST_KEYS_MAX
     return tuple(words), plan_of_multiop(plans, len(words)) if fits else None
