@@ -12,7 +12,7 @@ from contextlib import contextmanager, nullcontext, suppress
 from inspect import isawaitable
 from ipaddress import ip_address
 from typing import TYPE_CHECKING, Any
-from weakref import WeakSet
+from weakref import WeakSet, ref
 
 import redis
 import redis.asyncio
@@ -168,7 +168,9 @@ def _uncached(connection: Any) -> Any:
 
 
 def _channel_of(connection: Any) -> object:
-    return getattr(connection, "_sock", None) or getattr(connection, "_writer", None)
+    # Returns what identifies the present socket, if there is one. It must not keep one open that redis-py has dropped.
+    channel = getattr(connection, "_sock", None) or getattr(connection, "_writer", None)
+    return channel and ref(channel)
 
 
 def _is_owing(connection: Any) -> bool:

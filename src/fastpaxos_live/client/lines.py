@@ -36,7 +36,7 @@ def pack(words: Sequence[Any], encode: Callable[[Any], Any]) -> bytes:
         words = [
             one if (kind := type(one)) in _TEXTS else repr(one) if kind is int else b"%b" % encode(one) for one in words
         ]
-    return hiredis.pack_command(tuple(words))  # type: ignore[arg-type]  # it takes any number of them
+    return hiredis.pack_command(tuple(words))
 
 
 class Packer:

@@ -186,8 +186,9 @@ class AsyncReplica(AsyncExchanging, redis.asyncio.Redis):  # type: ignore[misc] 
 
     def close_lines(self) -> None:
         """Close the lines of the running loop, and forget those of loops that are closed."""
-        if lines := self._lines.pop(asyncio.get_running_loop(), None):
+        if lines := self._lines.get(loop := asyncio.get_running_loop()):
             lines.close()
+            del self._lines[loop]  # only now, or an interruption would leave lines open that nobody knows
         forget_closed_loops(self._lines)
 
     async def aclose(self, close_connection_pool: bool | None = None) -> None:
