@@ -213,7 +213,7 @@ def test_the_values_of_an_old_log_keep_their_instances(core):
     cell, _, follower, _ = led(core, level_max=LEVEL_BUNDLES - 1)
     for number in range(6):
         cell.submit(follower, b"old %d" % number)
-    agree(cell, 6)
+        agree(cell, number + 1)  # that level had no bundles
     assert len(entries(cell)) == 6
     before = cell.seen[1]
     cell.more["level_max"] = LEVEL_MAX

@@ -33,13 +33,8 @@ class Intake:
     def add(self, value: bytes, wants_reply: bool = False, epoch: int | None = None) -> Result[Any]:
         """Queue a value. The future has Busy, Ended or ValueError if it is not taken. Raises TypeError, ValueError."""
 
-    def join(
-        self, may_bundle: bool, refuse: Callable[[], Exception] | None
-    ) -> tuple[bytes, bool, list[Result[Any]]] | None:
-        """Take the next values; return their entry's body, whether that is a bundle, and their futures.
-
-        Without `may_bundle` an entry has one value. One with an epoch then gets the error of `refuse`, or waits.
-        """
+    def join(self) -> tuple[bytes, bool, list[Result[Any]]] | None:
+        """Take the next values; return their entry's body, whether that is a bundle, and their futures."""
 
     def take_all(self) -> list[Result[Any]]:
         """Take all requests. They can still be cancelled."""

@@ -225,20 +225,15 @@ cdef class Intake:
         one.end(None, error)
         return one
 
-    def join(self, bint may_bundle, refuse):
+    def join(self):
         cdef list taken = []
         cdef Request one
         cdef Py_ssize_t size = COUNT_BYTES, more
         while self.waiting:
             one = self.waiting[0]
             more = SIZE_BYTES + EPOCH_BYTES * one.has_epoch + len(one.value)
-            if taken and (not may_bundle or len(taken) == bundle_values or size + more > bundle_bytes):
+            if taken and (len(taken) == bundle_values or size + more > bundle_bytes):
                 break
-            if one.has_epoch and not may_bundle:
-                if refuse is None:
-                    break
-                self.waiting.popleft().settle(None, refuse())
-                continue
             self.waiting.popleft()
             if one.begin():
                 taken.append(one)

@@ -66,11 +66,6 @@ class Barriers:
             self._answered.append((instance, self._asking))
             self._asking = []
 
-    def refuse(self, error: Callable[[], Exception]) -> None:
-        """End the barriers that were not asked for yet."""
-        for result in self._intake.take_all():
-            result.settle(None, error())
-
     def go_on(self, master: int) -> bool:
         """Ask, answer, and end the barriers that are reached. Return whether the next turn may bring more."""
         self._answer(master)

@@ -159,16 +159,14 @@ class Log:
         """Submit a value; the result is what `on_value` returns for it at this member.
 
         With `epoch`, the members apply it only if the log has that epoch at its place; else the future's exception is
-        Fenced. That is Skipped if a snapshot replaces the value here, and Refused for an epoch before `finish_upgrade`.
-        Otherwise this is like `submit`.
+        Fenced. That is Skipped if a snapshot replaces the value here. Otherwise this is like `submit`.
         """
         return self._session.values.add(value, True, epoch)
 
     def barrier(self) -> Result[int]:
         """Return a future that ends once this member has applied all that any member had applied before the call.
 
-        Its result is the instance that this member has reached. Its exception is Busy, Ended, or Refused before
-        `finish_upgrade`.
+        Its result is the instance that this member has reached. Its exception is Busy or Ended.
         """
         return self._session.waiting_barriers.add(b"")
 

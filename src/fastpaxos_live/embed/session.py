@@ -4,9 +4,8 @@ from collections.abc import Callable
 from typing import NamedTuple
 
 from ..disk.progress import SESSION_BITS, TICKET_BITS
-from ..host.member_changes import Refused
 from ..interfaces import LogMember
-from ..spec.levels import LEVEL_BUNDLES, LEVEL_MAX
+from ..spec.levels import LEVEL_MAX
 from ._values import ENTRY_BYTES_MAX, Intake, now_ns
 from .barriers import Barriers
 from .delivery import Delivery
@@ -14,7 +13,6 @@ from .messages import ABOUT_MEMBERS, ANSWER, HEAD, QUESTION
 from .submissions import Submissions
 
 SLICE_NS = 10_000_000  # of a turn, for `on_value`
-RAISE_MS = 1000  # that a master has to raise the level, before what needs that is refused
 
 
 class Reign(NamedTuple):
@@ -22,12 +20,6 @@ class Reign(NamedTuple):
 
     master: int  # 0: there is none that it can reach
     epoch: int  # of that master, or else of the last one; see `Progress.token`
-
-
-def _too_low() -> Refused:
-    return Refused(
-        f"barriers and epochs need level {LEVEL_BUNDLES}: run this release at all members, with finish_upgrade=True"
-    )
 
 
 class Session:
@@ -61,11 +53,10 @@ class Session:
         self._wake = wake
         self._on_reign = on_reign
         self._finishes_upgrade = finishes_upgrade
-        self._reign_ms = 0  # when it began
 
     def restart(self, member: LogMember, me: int) -> None:
         """Go on with this member, which has the id `me`. Its log comes out from the beginning."""
-        self._note(Reign(0, self.reign.epoch), 0)
+        self._note(Reign(0, self.reign.epoch))
         self.member, self.me, self.level = member, me, 0
         self._is_held = False
         self.delivery.restart(member)
@@ -83,7 +74,7 @@ class Session:
         values.is_awake = barriers.is_awake = True  # what callbacks submit is taken below
         master = member.master()
         if self.reign.master not in (0, master):
-            self._note(Reign(0, self.reign.epoch), wall_ms)
+            self._note(Reign(0, self.reign.epoch))
         is_behind = self.delivery.go_on(now_ns() + self.slice_ns)
         if is_behind != self._is_held:
             member.hold_entries(is_behind)
@@ -93,20 +84,14 @@ class Session:
         if is_behind:
             self._wake()
         elif master:
-            self._follow(master, wall_ms)
-        refuse, waits = None, False
-        if self.level < LEVEL_MAX:
-            waits = self._watch_level(master)
-            is_settled = self.reign.master and not 0 <= wall_ms - self._reign_ms < RAISE_MS and member.is_caught_up()
-            refuse = _too_low if is_settled and self.level < LEVEL_BUNDLES else None
+            self._follow(master)
+        waits = self.level < LEVEL_MAX and self._watch_level(master)
         barriers.is_awake = False
-        if refuse is not None:
-            self.barriers.refuse(refuse)
-        elif self.level >= LEVEL_BUNDLES and not self.barriers.is_idle():
+        if not self.barriers.is_idle():
             waits |= self.barriers.go_on(master)
         values.is_awake = False
         if not is_behind:  # so a master takes no more than its program can apply
-            waits |= self.submissions.go_on(master, self.level, wall_ms, refuse)
+            waits |= self.submissions.go_on(master, self.level, wall_ms)
         if master == self.me and max(self.delivery.awaited, self.barriers.awaited) > self.submissions.told:
             self.submissions.told = member.chosen()
             member.tell_commit()
@@ -116,7 +101,7 @@ class Session:
         """End all futures, and all later ones."""
         for part in self.delivery, self.submissions, self.values, self.barriers, self.waiting_barriers:
             part.close()
-        self._note(Reign(0, self.reign.epoch), 0)
+        self._note(Reign(0, self.reign.epoch))
 
     def _hear(self, peer: int, data: bytes) -> None:
         if not HEAD.size <= len(data) <= HEAD.size + ENTRY_BYTES_MAX:
@@ -132,22 +117,22 @@ class Session:
         elif session == ABOUT_MEMBERS:
             self.on_members(peer, ticket, body)
 
-    def _follow(self, master: int, wall_ms: int) -> None:
+    def _follow(self, master: int) -> None:
         # A member hears of a master before the entry of its epoch, and a replay passes old epochs again.
         progress = self.delivery.progress
         if master == progress.master() and (epoch := progress.token) >= self.reign.epoch:
-            self._note(Reign(master, epoch), wall_ms)
+            self._note(Reign(master, epoch))
 
-    def _note(self, reign: Reign, wall_ms: int) -> None:
+    def _note(self, reign: Reign) -> None:
         if reign != self.reign:
-            self.reign, self._reign_ms = reign, wall_ms
+            self.reign = reign
             self._on_reign(reign)
 
     def _watch_level(self, master: int) -> bool:
-        # Returns whether something waits for a higher level.
+        # Returns whether this master is raising the level.
         levels = self.member.levels()
         self.level = levels.current
         if self._finishes_upgrade and master == self.me and levels.current < levels.supported:
             self.member.raise_level()
             return True
-        return bool(self.values or self.waiting_barriers)
+        return False

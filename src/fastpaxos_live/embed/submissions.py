@@ -12,14 +12,12 @@ member that its log has taken values after another log was recovered (`peers/lin
 """
 
 from collections import deque
-from collections.abc import Callable
 from typing import Any, NamedTuple
 
 from ..codec.frames import value_encode
 from ..disk.progress import BUNDLE, Progress, origin_fields
 from ..interfaces import LogMember
 from ..spec.formats import NOOP, OPERATIONS
-from ..spec.levels import LEVEL_BUNDLES
 from ._values import VALUE_COST, Intake, Result
 from .errors import Ended
 from .messages import HEAD
@@ -102,7 +100,7 @@ class Submissions:
         """Return whether all earlier submissions have come out."""
         return ticket <= self._finished + 1
 
-    def go_on(self, master: int, level: int, wall_ms: int, refuse: Callable[[], Exception] | None) -> bool:
+    def go_on(self, master: int, level: int, wall_ms: int) -> bool:
         """Send and propose; return whether something waits for room. All that the log has chosen must have come out."""
         for epoch, session, ticket, body in self._heard:
             if epoch == self._progress.epoch:  # also before this master serves: the sender would not send it again
@@ -113,7 +111,7 @@ class Submissions:
             self._again()
         if not master:
             return False
-        self._send(level >= LEVEL_BUNDLES, refuse)
+        self._send()
         if master != self._me:
             return bool(self._unsent)
         while self._queue and self._stamp(wall_ms):
@@ -148,11 +146,11 @@ class Submissions:
         self._under_way.clear()
         self._under_way_bytes = 0
 
-    def _send(self, may_bundle: bool, refuse: Callable[[], Exception] | None) -> None:
+    def _send(self) -> None:
         under_way = self._under_way
-        while self._under_way_bytes < UNDER_WAY_BYTES_MAX and not (may_bundle and len(under_way) >= BUNDLES_MAX):
+        while self._under_way_bytes < UNDER_WAY_BYTES_MAX and len(under_way) < BUNDLES_MAX:
             if not self._unsent:
-                if (joined := self._intake.join(may_bundle, refuse)) is None:
+                if (joined := self._intake.join()) is None:
                     return
                 self._tickets += 1
                 self._unsent.append(Submission(self._tickets, *joined))
