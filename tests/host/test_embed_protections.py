@@ -1,6 +1,7 @@
 """What protects a replica protects a member of an embedded log."""
 
 import errno
+import json
 import os
 import shutil
 import stat
@@ -196,3 +197,24 @@ def test_values_wait_while_the_files_cannot_be_checked(start, monkeypatch, caplo
         assert not wait([waiting], 0.2).done
     waiting.result(WAIT_S)
     assert program.state == ["first", "second"]
+
+
+@pytest.mark.parametrize("core", ["cython", "python"])
+def test_each_member_records_a_peer_that_is_absent(tmp_path, monkeypatch, core):
+    monkeypatch.setattr(embed.log, "LIMITS", replace(embed.log.LIMITS, absent_s=0.1, notes_s=0.1))
+    members = addresses(*"abc")
+    programs = [Program(members, name, tmp_path, core, True) for name in members]
+
+    def absent(name):
+        return json.loads((tmp_path / name / "meta.json").read_text())["absent"]
+
+    with ThreadPoolExecutor(3) as threads:
+        try:
+            for program in programs:
+                threads.submit(program.log.run)
+            programs[2].log.submit(b"value").result(WAIT_S)
+            programs[2].log.stop()
+            wait_until(lambda: absent("a") == absent("b") == [3], "the records")
+        finally:
+            for program in programs:
+                program.log.stop()

@@ -295,7 +295,7 @@ MUTANTS = (
     ),
     SpecMutant(
         "three of four partners end the mark of a crash", "crash",
-        "return (c.named(m.now) & own.membership.members) - c.heard - voteless()",
+        "return (c.named_in_votes(m.now) & own.membership.members) - c.heard - voteless()",
         "return NOBODY if own.majority.suffice(c.heard | {me}, c.partners) else c.partners",
     ),
     SpecMutant(

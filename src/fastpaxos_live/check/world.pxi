@@ -678,7 +678,7 @@ cdef bint world_is_obsolete(World *w, uint64_t x) noexcept nogil:
         return True
     if s.me == bounds.loser and w.used.losses < bounds.losses:
         return False               # its promises may be lost
-    if s.crash.state == CRASH_CRASHED and m.type in (M_HEARTBEAT, M_HEARTBEAT_ACK):
+    if s.crash.state != CRASH_SOUND and m.type in (M_HEARTBEAT, M_HEARTBEAT_ACK):
         return False               # it may ask for promises, hear one, or catch up
     if m.type == M_PREVOTE or m.type == M_PREVOTE_REPLY:
         return w.nodes[bounds.liar].machines.crash.heard >> (s.me if m.type == M_PREVOTE else m.sender) & 1
@@ -811,7 +811,7 @@ cdef void world_check(World *w) noexcept nogil:
                 fail(b"something is committed that was not chosen")
             elif chosen[i] != n.log[i].value:
                 fail(b"another value is committed than the chosen one")
-        if n.machines.acceptor.promised < n.told and n.machines.crash.state == CRASH_SOUND:
+        if n.machines.acceptor.promised < n.told and n.machines.crash.state != CRASH_CRASHED:
             fail(b"a promise is broken: the promised number went down")
         world_check_holder(w, n)
         if n.machines.reign.state == REIGN_SERVING:

@@ -1,19 +1,21 @@
 """Keeps in `meta.json` what a majority needs after a crash of this machine (spec/crash.py).
 
 That is the mark of a crash, until the replica has caught up, and the peers that were absent before it: these have
-acknowledged nothing that this disk may have dropped, so nobody waits for them.
+acknowledged nothing that this disk may have dropped, so nobody waits for them. A peer that only a follower
+can't reach acknowledges entries along with it, so the master says who is absent.
 """
 
-from collections.abc import Callable, Collection, Mapping
 from contextlib import suppress
 from math import ceil
 
+from ..disk.transfer import Part
+from ..spec.formats import CLIENT_CONTROL
 from ..spec.levels import LEVEL_CRASHES
 from ..spec.limits import REPLICAS_MAX
 from .context import Context
-from .facts import Facts
 
 WAIT_STEP_S = 10  # to which the time left is rounded up for display, so that texts seldom change
+TOLD_ROUNDS = 3  # for which a follower believes the master's last word on absent peers
 
 
 class CrashRecord:
@@ -25,7 +27,9 @@ class CrashRecord:
         self._until = 0.0  # when majorities stop waiting for them
         # The last instance applied and the end of the log, when the replica was seen to have caught up.
         self._caught_up_at: tuple[int, int] | None = None
-        self._gone_since: dict[int, float] = {}  # peers without which a master has served, and since when
+        self._gone_since: dict[int, float] = {}  # peers without which this replica has served, and since when
+        self._told = context.data_dir.meta.absent  # the master's absent peers, as last sent or received
+        self._told_at = 0.0
 
     def begin(self) -> None:
         """Tell the replica, which has just started, if its machine has crashed."""
@@ -46,7 +50,7 @@ class CrashRecord:
             return (), 0
         return self._partners, WAIT_STEP_S * ceil(left_s / WAIT_STEP_S)
 
-    async def run(self, peer_facts: Callable[[], Mapping[int, Facts]]) -> None:
+    async def run(self) -> None:
         """Keep the record up to date until the host stops."""
         context, data_dir, limits = self._context, self._context.data_dir, self._context.limits
         is_last = False
@@ -56,11 +60,18 @@ class CrashRecord:
             is_last = await context.stopping.wait(limits.poll_s if is_urgent else limits.notes_s)
             self._report_expiry()
             meta = data_dir.meta
-            record = meta.crashed and not self._has_caught_up(), self._absent(peer_facts)
+            record = meta.crashed and not self._has_caught_up(), self._absent()
             if meta.level < LEVEL_CRASHES or record == (meta.crashed, meta.absent):
                 continue
             with suppress(OSError):  # the next round tries again
                 await context.run(data_dir.record_crash, *record)
+
+    def on_frame(self, frame: Part) -> None:
+        """Take a CLIENT_CONTROL frame, which may name a master's absent peers."""
+        _, bits, kind, _ = frame
+        if not kind and bits & 1:
+            self._told = tuple(id for id in range(1, REPLICAS_MAX + 1) if bits >> id & 1)
+            self._told_at = self._context.now()
 
     def _report_expiry(self) -> None:
         context = self._context
@@ -79,22 +90,25 @@ class CrashRecord:
         instance, position = self._caught_up_at
         return replica.keeps(instance) and replica.durable_position() >= position
 
-    def _absent(self, peer_facts: Callable[[], Mapping[int, Facts]]) -> tuple[int, ...]:
+    def _absent(self) -> tuple[int, ...]:
         context, replica, now = self._context, self._context.replica, self._context.now()
-        states = replica.peer_states()
+        states, recorded = replica.peer_states(), context.data_dir.meta.absent
         gone = [id for id in sorted(context.peers) if not states[id].connected]
-        # A peer that only this replica can't reach acknowledges entries along with it.
-        active = self._active(peer_facts()) if gone else None
-        gone = [id for id in gone if id not in (active or ())]
-        is_served = active is not None and replica.is_caught_up() and not replica.has_crashed()
-        self._gone_since = {id: self._gone_since.get(id, now) for id in gone if is_served}
-        long_gone = [id for id, since in self._gone_since.items() if now >= since + context.limits.absent_s]
-        return tuple(id for id in gone if id in (*long_gone, *context.data_dir.meta.absent))
+        is_master = bool(gone or self._told) and replica.status()["serving"]
+        self._gone_since = {id: self._gone_since.get(id, now) for id in gone if is_master and not replica.has_crashed()}
+        if is_master:
+            long_gone = [id for id, since in self._gone_since.items() if now >= since + context.limits.absent_s]
+            self._tell(tuple(id for id in gone if id in (*long_gone, *recorded)), now)
+        elif not replica.is_caught_up():
+            self._told_at = now  # no master has had a chance to say more
+        elif now > self._told_at + TOLD_ROUNDS * context.limits.notes_s:
+            self._told = ()
+        return tuple(id for id in gone if id in self._told)
 
-    def _active(self, facts: Mapping[int, Facts]) -> Collection[int] | None:
-        # Returns the replicas that answer the master, or None if no master says so.
-        status = self._context.replica.status()
-        if status["serving"]:
-            return status["heard"]
-        master = facts.get(status["master"])
-        return master.reign.active if master and master.reign else None
+    def _tell(self, absent: tuple[int, ...], now: float) -> None:
+        context = self._context
+        if absent != self._told or absent and now >= self._told_at + context.limits.notes_s:
+            self._told, self._told_at = absent, now
+            for peer in context.peers:
+                context.replica.send_part(peer, CLIENT_CONTROL, 0, sum(1 << id for id in (0, *absent)), 0, b"")
+            context.touch()

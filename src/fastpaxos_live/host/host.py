@@ -233,7 +233,7 @@ class Host:
         self.transfers.start()
         context.replica.start(runtime.boot_us(), runtime.wall_ms())
         self._crash.begin()
-        self._recording.append(context.spawn(self._crash.run, self.health.peer_facts))
+        self._recording.append(context.spawn(self._crash.run))
         if self.is_witness:
             context.spawn(watch_witness, context)
 
@@ -274,6 +274,7 @@ class Host:
             elif type == AUDIENCE:
                 self.on_audience(peer, part)
             elif type == CLIENT_CONTROL:
+                self._crash.on_frame(part)
                 self.on_client_control(peer, part)
             elif type == FACTS:
                 self.health.on_frame(peer, part)

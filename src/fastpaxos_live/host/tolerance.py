@@ -353,7 +353,13 @@ class _Judge:
             return self._cause(
                 "unheard", PROBLEM, [id], f"{master} gets no heartbeat replies from {{}}",
                 "if that lasts check its process and the network between the two")
-        if id in reign.lagging or id in self.facts and self.facts[id].partners:
+        partners = self.facts[id].partners if id in self.facts else ()
+        if awaited := [self._name(other) for other in self.meant if other in partners and not self._is_present(other)]:
+            return self._cause(
+                "lagging", PROBLEM, [id],
+                f"after a crash {{}} waits for {' and '.join(awaited)} for up to {self.facts[id].partners_s} s",
+                "stop no other replica until then: a majority with this one needs one more")
+        if id in reign.lagging or partners:
             return self._cause(
                 "lagging", PROBLEM, [id], "{} lags", "wait while it catches up; if it does not check its disk and link")
         if not self._is_fit(id) and not (id in self.facts and self.facts[id].damage):  # `_wear` names that

@@ -34,6 +34,7 @@ class Acceptor:
     # The acceptor votes, and has accepted nothing at a number above `n`.
     def backs(a, n: Number): return a.state != "nonvoting" and (a.promised <= n or a.kept(n))
     def partners(a, m): return own.crash.named(m.now)
+    def partners_of_vote(a, m): return own.crash.named_in_votes(m.now)
 
     def note_commit(a, m):
         a.chosen = max(a.chosen, min(m.commit, a.last) if m.number == a.reign else 0)
@@ -48,7 +49,7 @@ class Acceptor:
         a.note_commit(m)
 
     def prevote(a: "silent | voting", m: Prevote):  # refuses if another candidate is closer to being elected
-        reply(PrevoteReply(m.number, a.willing(m), a.partners(m), a.chosen, a.promised, left(a.busy(m))))
+        reply(PrevoteReply(m.number, a.willing(m), a.partners_of_vote(m), a.chosen, a.promised, left(a.busy(m))))
 
     def promise(a, m: Propose):  # `answer` sends the PROMISE once this record is durable
         when(a.yields(m))
@@ -64,7 +65,7 @@ class Acceptor:
 
     def answer(a: "silent | voting", m: Logged):  # the PROMISE follows an ENTRY for each uncommitted instance
         when(m.number == a.promised)
-        send(m.to, Promise(m.number, a.chosen, max(high(), a.chosen), a.partners(m)))
+        send(m.to, Promise(m.number, a.chosen, max(high(), a.chosen), a.partners_of_vote(m)))
 
     def accept(a: "silent | voting", m: Accept):  # one log record is both promise and acceptance
         when(m.number >= a.promised, m.instance == a.next(m.number))

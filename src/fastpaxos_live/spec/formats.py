@@ -108,7 +108,8 @@ AUDIENCE = 41
 = 0 a part, 1 it was taken, 2 begin again; payload = counts by channel or pattern, as a MessagePack array"""
 CLIENT_CONTROL = 45
 """instance = numbers the sender's requests, extra = the id of a connection, sent = 1 unblock it, 2
-with an error, 3 kill it; in the answer 4 = that was not done, 5 = it was. sent = 0 only asks for a TCP ACK.
+with an error, 3 kill it; in the answer 4 = that was not done, 5 = it was. sent = 0 only asks for a TCP ACK,
+or has in extra bit 0 and a bit for each peer that is absent at the sender, a master.
 sent = 6 asks for the named connections after the id in extra; 7 answers with some lines of CLIENT LIST, and with
 extra = the id after which to go on, or 0. For WAIT, 16 asks the master; 17 answers with extra = its last instance
 applied, payload = the last one on the disk of each voter that it hears, in 8 bytes. For

@@ -265,3 +265,17 @@ def test_four_of_five_that_have_crashed_serve_and_after_the_wait_three(core):
     cell.stop(cell.others(master)[0])
     assert cell.ask(master, b"SET key old") == OK
     assert not any(replica.has_crashed() for replica in cell.replicas.values())
+
+
+def test_a_rebooted_replica_commits_beside_a_partner_that_answers_but_stores_nothing(core):
+    cell = named_cell(core, 3)
+    master = cell.master()
+    rebooted, hanging = cell.others(master)
+    cell.held.add(hanging)
+    cell.stop(rebooted)
+    cell.replies[master] = b""
+    cell.feed_client(master, b"SET key new")
+    cell.run(BEAT_US)
+    reboot(cell, rebooted)
+    cell.until(lambda: cell.replies[master] == OK, LEASE_US)
+    cell.until(lambda: not cell.replicas[rebooted].has_crashed(), LEASE_US)

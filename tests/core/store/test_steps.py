@@ -370,7 +370,7 @@ def test_small_blocks_are_joined_one_by_one() -> None:
 def test_the_removal_of_expired_keys_stays_within_a_level(make: Any, level: int) -> None:
     """Replicas with different effects would diverge, and exit. tests/releases/test_frozen_levels.py has the others."""
     sums = dict.fromkeys((1, 2, 3, 4, 5), 6210030151262190589)
-    sums |= dict.fromkeys((6, 7, 8), 13960286263573713621)  # by their pieces
+    sums |= dict.fromkeys((6, 7, 8, 9), 13960286263573713621)  # by their pieces
     probe = make(SEED, limits.VALUE_BYTES_MAX, 2)
     probe.set_level(level)
     apply(probe, T, [set_operation(b"large %d" % number, b"v" * 4 * MIB, T + 1) for number in range(8)])

@@ -166,7 +166,7 @@ cdef void log_note_crash(Log *log, uint32_t partners, uint64_t wait_us) noexcept
 
 
 cdef inline bint log_has_crashed(const Log *log) noexcept nogil:
-    return log.machines.crash.state == CRASH_CRASHED
+    return log.machines.crash.state != CRASH_SOUND
 
 
 cdef inline uint32_t log_partners(Log *log) noexcept nogil:

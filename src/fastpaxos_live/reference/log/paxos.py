@@ -175,7 +175,7 @@ class PaxosLog:
         self.events.raise_event(M.M_CRASHED, partners=partners, wait=wait_us)
 
     def has_crashed(self) -> bool:
-        return self.machines.crash.state == M.CRASH_CRASHED
+        return self.machines.crash.state != M.CRASH_SOUND
 
     def tick(self, nudge: bool = False) -> None:
         """Do the work that waits for a turn or a timer; `nudge` asks for a heartbeat."""
