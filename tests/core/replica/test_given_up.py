@@ -220,3 +220,22 @@ def test_a_follower_that_hears_nothing_does_not_take_its_sleep_for_a_stall(core:
         cell.step(max(1000, min(replica.wakeup() for replica in cell.replicas.values()) - cell.now_us))
     hang_up(cell, me, b"SET k v")
     assert ended(cell, me) == OK
+
+
+@pytest.mark.parametrize("hangs_up", [True, False])
+def test_a_long_pipeline_waits_after_a_stall_for_the_fin_that_may_be_behind_it(core, where, hangs_up):
+    cell = started(core)
+    me, filling = cell.place(where), [b"SET other " + b"x" * 1000] * 100
+    with stall(cell, me):
+        serve_elsewhere(cell, me)
+    cell.step()
+    cell.feed_client(me, b"SET k old", *filling)
+    run(cell, 200_000)
+    assert cell.replies[me] == b"" and cell.replicas[me].wants_client(CLIENT)
+    if hangs_up:
+        hang_up(cell, me, *filling)
+        assert ended(cell, me) == GIVEN_UP * 201 and is_untouched(cell, me)
+    else:
+        cell.until(lambda: cell.replies[me] == OK * 101, 1_000_000)
+        hang_up(cell, me, b"SET k last")
+        assert ended(cell, me) == OK * 102

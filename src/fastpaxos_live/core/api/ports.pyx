@@ -75,6 +75,8 @@ cdef inline void replica_fed(ReplicaState *replica, Client *c, size_t size) noex
     c.pipeline_bytes += size
     replica.counts.bytes_in += size
     replica_charge(replica, size)
+    if size >= BACKLOG_BYTES:
+        deadlines_note_backlog(replica, c)
     replica_run_fed(replica, c)
     client_account(replica, c)
     if buf_size(&c.input) - c.request.consume > replica.settings.client_bytes_max:
@@ -119,6 +121,8 @@ cdef bint replica_client_wants(ReplicaState *replica, uint32_t conn) noexcept no
         limit += replica.settings.request_bytes_max + INLINE_BYTES_MAX
     elif buf_size(&c.output) and c.sending != SENDING_HELD and c.connection != CONNECTION_CALLING:
         return True   # it may send everything before it reads a reply; replica_fed has the limit
+    elif db_unlikely(c.doubted_in != 0):
+        limit = u64_max(limit, u64_min(DOUBTED_BYTES_MAX, replica.settings.client_bytes_max // 2))
     return buf_size(&c.input) - c.request.consume < limit
 
 

@@ -22,6 +22,7 @@ cdef struct Deadlines:
     uint64_t doubts_until  # a client that hangs up until then, or in an outage, is doubted
     uint64_t doubted_in    # what such a client gets as its `doubted_in`
     uint32_t doubted       # the number of open connections that are
+    bint has_trials        # some of them may not have hung up
 
 
 cdef inline bint deadline_has_passed(ReplicaState *replica, Client *c, uint64_t since) noexcept nogil:
@@ -79,6 +80,7 @@ cdef bint deadlines_turn(ReplicaState *replica) noexcept nogil:
     cdef bint is_due = now >= d.look_at
     debug_expect(wait_us > 0, b"without a limit there is no outage")
     deadlines_note_stall(replica)
+    deadlines_end_trials(replica)
     d.heard_at = u64_min(now, u64_max(d.heard_at + paused_us, log_majority_at(&replica.log)))
     # A usual failover is shorter.
     d.is_unheard = now - d.heard_at >= u64_min(log_give_up_us(&replica.log), wait_us // 2)
@@ -157,15 +159,42 @@ cdef void deadlines_answer_hooks(ReplicaState *replica, Batch *b) noexcept nogil
 # Clients that have given up.
 cdef inline bint deadline_is_given_up(ReplicaState *replica, const Client *c) noexcept nogil:
     # Whether no write of this client may begin any more.
+    return deadline_is_doubted(replica, c) and c.has_hung_up
+
+
+cdef inline bint deadline_is_doubted(ReplicaState *replica, const Client *c) noexcept nogil:
+    # Whether no write of this client may begin now.
     return db_unlikely(c.doubted_in != 0) and not (replica_serving(replica) and replica.opened == c.doubted_in)
 
 
 cdef void deadlines_note_hang_up(ReplicaState *replica, Client *c) noexcept nogil:
     # Note the client's FIN, which may have come before this process has had a turn.
-    c.has_hung_up = True
     deadlines_note_stall(replica)
+    deadlines_end_trials(replica)
+    c.has_hung_up = True
     if deadlines_doubts(replica):
         deadlines_doubt(replica, c)
+
+
+cdef void deadlines_note_backlog(ReplicaState *replica, Client *c) noexcept nogil:
+    # Note that the client has sent much at once. After a stall its FIN may wait behind that, so it is doubted on trial.
+    deadlines_note_stall(replica)
+    if replica.now <= replica.deadlines.doubts_until:
+        deadlines_doubt(replica, c)
+        replica.deadlines.has_trials = True
+
+
+cdef void deadlines_end_trials(ReplicaState *replica) noexcept nogil:
+    cdef Client *c
+    cdef size_t i
+    if not replica.deadlines.has_trials or replica.now <= replica.deadlines.doubts_until:
+        return
+    replica.deadlines.has_trials = False
+    for i in range(replica.clients.capacity):
+        c = replica.clients.items[i]
+        if c != NULL and not c.has_hung_up:
+            deadlines_forget(replica, c)
+            c.doubted_in = 0
 
 
 cdef void deadlines_note_stall(ReplicaState *replica) noexcept nogil:
@@ -201,7 +230,7 @@ cdef void deadlines_doubt(ReplicaState *replica, Client *c) noexcept nogil:
 
 
 cdef inline void deadlines_forget(ReplicaState *replica, const Client *c) noexcept nogil:
-    # Note that a connection is closed.
+    # Note that a connection is closed, or doubted no longer.
     if db_unlikely(c.doubted_in != 0):
         replica.deadlines.doubted -= 1
         request_note_detours(replica)

@@ -276,8 +276,8 @@ cdef bint request_submit(ReplicaState *replica, Client *c) noexcept nogil:
     # Check the request's client and level, and begin it. Each attempt checks again, since the master may have changed.
     cdef LevelVerdict verdict = LEVEL_PASSED_ON
     debug_expect(c.request.kind <= RESP_WRITE or c.request.kind == RESP_WATCH, b"only requests on data are submitted")
-    if deadline_is_given_up(replica, c) and (c.request.kind == RESP_WRITE or db_op_has(request_op(c), PUBLISHES)):
-        return request_refuse(replica, c, ERR_NOT_DONE[GIVEN_UP])
+    if deadline_is_doubted(replica, c) and (c.request.kind == RESP_WRITE or db_op_has(request_op(c), PUBLISHES)):
+        return request_refuse(replica, c, ERR_NOT_DONE[GIVEN_UP]) if c.has_hung_up else replica_wait(replica, c)
     if c.request.needs & NEEDS_LEVEL:
         if db_op_level(request_op(c)) <= log_level_served(&replica.log):
             c.request.needs &= ~NEEDS_LEVEL   # a cell's level never falls

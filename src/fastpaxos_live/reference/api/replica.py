@@ -6,6 +6,8 @@ from typing import Any
 
 from ... import interfaces
 from ...spec.limits import (
+    BACKLOG_BYTES,
+    DOUBTED_BYTES_MAX,
     INLINE_BYTES_MAX,
     INSTANCE_MAX,
     OUTAGE_BYTES_MAX,
@@ -48,6 +50,8 @@ class Replica(LogInterface, ReplicaTools, ReplicaCluster):
         client.active_at = self.times.now
         self.counters.bytes_in += len(data)
         self.scheduler.charge(len(data))
+        if len(data) >= BACKLOG_BYTES:
+            self.admission.deadlines.note_backlog(client)
         self._run(client)
         self.clients.account(client)
         self.limits.limit_input(client)
@@ -91,6 +95,8 @@ class Replica(LogInterface, ReplicaTools, ReplicaCluster):
             client.connection != machine.CONNECTION_CALLING
         ):
             return True  # it may send everything before it reads a reply; `ClientLimits` has the limit
+        elif client.doubted_in:
+            limit = max(limit, min(DOUBTED_BYTES_MAX, self.limits.client_bytes_max // 2))
         return len(client.input) < limit
 
     def is_closing(self, conn: int) -> bool:

@@ -10,7 +10,8 @@ for it. An announced long step and a long entry excuse both, and a pause of this
 
 A client that gives up sooner may be served elsewhere, and its first write would later overwrite what it has written
 since. So a client is *doubted* if it has hung up by the end of an outage, or of a stall of this process. Its writes are
-*given up*, and not begun, unless this replica has been the master all along.
+*given up*, and not begun, unless this replica has been the master all along. A FIN may wait behind unread bytes, so
+a client with a backlog after a stall is doubted on trial: its writes wait until it hangs up, or the doubt ends.
 """
 
 from ...spec.limits import ARRIVING_US, INSTANCE_MAX, OUTAGE_LOOKS
@@ -44,6 +45,7 @@ class Deadlines:
         self._applied = self._advanced_at = 0  # the last instance applied, and when nothing was last seen to wait
         self._doubts_until = 0  # a client that hangs up until then, or in an outage, is doubted
         self._doubted_in = 0  # what such a client gets as its `doubted_in`
+        self._has_trials = False  # a client that has not hung up may be doubted
 
     def has_passed(self, client: Client, since: int) -> bool:
         """Return whether a request of the client that has waited since then must be answered now."""
@@ -78,6 +80,7 @@ class Deadlines:
             return False
         is_due = now >= self._look_at
         self.note_stall()
+        self._end_trials()
         # After a pause of this process, the others may only not have been heard yet.
         paused_us = max(0, now - self._look_at - self._period_us)
         self.heard_at = min(now, max(self.heard_at + paused_us, self._log.majority_at()))
@@ -136,14 +139,31 @@ class Deadlines:
     # --- clients that have given up
     def is_given_up(self, client: Client) -> bool:
         """Return whether no write of this client may begin any more."""
+        return self.is_doubted(client) and client.has_hung_up
+
+    def is_doubted(self, client: Client) -> bool:
+        """Return whether no write of this client may begin now."""
         return client.doubted_in > 0 and not (self._log.serving() and self._batches.opened == client.doubted_in)
 
     def note_hang_up(self, client: Client) -> None:
         """Note the client's FIN, which may have come before this process has had a turn."""
-        client.has_hung_up = True
         self.note_stall()
+        self._end_trials()
+        client.has_hung_up = True
         if self._doubts():
             client.doubted_in = client.doubted_in or self._doubted_in
+
+    def note_backlog(self, client: Client) -> None:
+        """Note that the client has sent much at once."""
+        self.note_stall()
+        if self._clock.now <= self._doubts_until:
+            client.doubted_in, self._has_trials = client.doubted_in or self._doubted_in, True
+
+    def _end_trials(self) -> None:
+        if self._has_trials and self._clock.now > self._doubts_until:
+            self._has_trials = False
+            for client in self._replies.clients.local.values():
+                client.doubted_in *= client.has_hung_up
 
     def note_stall(self) -> None:
         """Look whether this process has had no turn for an election timeout."""

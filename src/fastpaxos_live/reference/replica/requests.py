@@ -234,8 +234,8 @@ class Requests:
         return True
 
     def _submit(self, client: Client) -> bool:
-        if self.admission.deadlines.is_given_up(client) and (client.kind == WRITE or op_has(client.data, PUBLISHES)):
-            return self._refuse(client, ERR_NOT_DONE[GIVEN_UP])
+        if self.admission.deadlines.is_doubted(client) and (client.kind == WRITE or op_has(client.data, PUBLISHES)):
+            return self._refuse(client, ERR_NOT_DONE[GIVEN_UP]) if client.has_hung_up else self.admission.wait(client)
         if client.needs & NEEDS_LEVEL and (done := self._check_level(client)) is not None:
             return done
         if not self._dispatch(client):
