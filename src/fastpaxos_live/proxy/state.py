@@ -33,7 +33,7 @@ class State:
         match [word.lower() for word in words]:
             case [b"auth", *_]:
                 self.user, self._login = words[1] if len(words) > 2 else b"default", words
-            case [b"hello", version, *_]:
+            case [b"hello", b"2" | b"3" as version, *_]:  # HELLO FPL only asks
                 self.resp, self._settings[b"hello",] = int(version), words[:2]
                 while options := words[2:]:
                     is_login = options[0].lower() == b"auth"

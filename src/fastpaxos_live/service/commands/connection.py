@@ -3,7 +3,8 @@
 `HELLO FPL`, which every user may send, gives the Python client a line of hints: `cluster` if the cell is one of
 several, and `-readwrite`, `-cluster|nodes`, `-fpl.session` or `-fpl.multiop` for each of these that would be refused.
 So the client never takes one cell for the whole cluster, and causes no entries in ACL LOG. Its subscribers send
-`HELLO FPL DATA`, which a witness refuses as it would their subscriptions.
+`HELLO FPL DATA`, which a witness refuses as it would their subscriptions. Other replicas refuse it as an unknown
+version, since a proxy of 0.8.0 closes a client whose HELLO succeeds without one.
 """
 
 from ...codec.users import command_of, demand_of
@@ -80,10 +81,9 @@ class ConnectionCommands:
         if [*map(option, args[1:4])] == [b"FPL", b"EXEC"]:  # whether EXEC can be in a session, which any master settles
             may = self._access.allowed(client.login, ["fpl.session"])
             return int(bool(may and self._replica.status()["serving"] and not self._replica.cluster_map()))
-        if [*map(option, args[1:4])] == [b"FPL", b"DATA"]:
-            if self._cell.me.witness and self._access.is_authenticated(client):
-                raise CommandError(witness_error(self._cell, self._replica))
-            return OK
+        asks_for_data = [*map(option, args[1:4])] == [b"FPL", b"DATA"]
+        if asks_for_data and self._cell.me.witness and self._access.is_authenticated(client):
+            raise CommandError(witness_error(self._cell, self._replica))
         resp = _protocol(args[1]) if len(args) > 1 else client.resp
         name, credentials = _hello_options(args[2:], client.name)
         if credentials:
