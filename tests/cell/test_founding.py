@@ -92,6 +92,23 @@ def test_three_founders_grow_to_five_and_to_seven_only_once_their_files_list_mor
         assert run(["member", "promote", address, "r7", "r8"]) == 0
 
 
+@pytest.mark.long
+def test_two_founders_grow_to_five_in_the_order_of_the_refusal(tmp_path: Path) -> None:
+    with Cell(tmp_path, replicas=2, env=dict.fromkeys((1, 2), AS_A_SERVICE)) as cell:
+        cell.client(cell.master()).set("paid", 1)
+        cell.join(3)
+        with pytest.raises(AssertionError, match="as learners, then append .* and then promote them"):
+            cell.member("promote", "r3", "r4", "r5")
+        list_members(cell, [1, 2, 3, 4, 5])
+        for i in 1, 2:  # no restart is needed, but one may come at any time
+            cell.stop(i)
+            cell.start(i)
+            cell.master()
+        cell.member("promote", "r3", "r4", "r5")
+        cell.wait_counting()
+        assert cell.client(cell.master()).get("paid") == b"1"
+
+
 @pytest.mark.parametrize(
     ("listed", "members", "is_minority"),
     [

@@ -52,5 +52,5 @@ def test_old_members_that_are_a_majority_need_nothing(old, new):
 
 
 def test_too_many_at_once():
-    with pytest.raises(DataDirError, match="grow it to at most 3 first"):
+    with pytest.raises(DataDirError, match="list only the old ones again, add the others as learners.*at most 3 first"):
         members_after(2, 4)

@@ -62,7 +62,7 @@ def test_a_sole_member_with_new_does_not_grow(start) -> None:
     first = start({"a": a}, "a", new=True)
     start({"a": a, "b": b}, "b", join=True), start({"c": c, "a": a}, "c", join=True)
     first.log.change_members(add={"b": b, "c": c}).result(WAIT_S)
-    with pytest.raises(Refused, match="a runs with `new`, and lists only a:.*start it without `new`$"):
+    with pytest.raises(Refused, match="a runs with `new`, and lists only a:.*as learners, then.*without `new`$"):
         first.log.change_members(promote=["b", "c"]).result(WAIT_S)
     first.log.stop()
     first.ended.result(WAIT_S)
@@ -94,6 +94,30 @@ def test_the_list_of_a_member_with_new_stays_a_majority(start, founder: str) -> 
         log.change_members(promote=["d", "e"]).result(WAIT_S)
     restart(founder, five, new="auto")
     assert all(seat.is_voter for seat in log.change_members(promote=["d", "e"]).result(WAIT_S).values())
+
+
+@pytest.mark.long
+def test_two_members_with_new_grow_to_five_in_the_order_of_the_refusals(start) -> None:
+    five = {name: f"{HOST}:{port}" for name, port in zip("abcde", free_ports(5), strict=True)}
+    two = {name: five[name] for name in "ab"}
+    programs = {name: start(two, name, new="auto") for name in two}
+
+    def restart(name: str, members: dict[str, str]) -> Program:
+        programs[name].log.stop()
+        programs[name].ended.exception(WAIT_S)
+        programs[name] = start(members, name, new="auto")
+        return programs[name]
+
+    for program in programs.values():
+        program.log.submit(b"early").result(WAIT_S)
+    assert "list only the old ones again, add the others as learners" in str(restart("a", five).ended.exception(WAIT_S))
+    restart("a", two).log.change_members(add={name: five[name] for name in "cde"}).result(WAIT_S)
+    log = [start(two | {name: five[name]}, name, join=True) for name in "cde"][0].log
+    with pytest.raises(Refused, match="as learners, then restart it with a list that has the new voters, and then"):
+        log.change_members(promote=[*"cde"]).result(WAIT_S)
+    for name in two:
+        restart(name, five).log.submit(b"back").result(WAIT_S)
+    assert all(seat.is_voter for seat in log.change_members(promote=[*"cde"]).result(WAIT_S).values())
 
 
 def test_a_new_log_waits_for_all_its_members(start, caplog) -> None:

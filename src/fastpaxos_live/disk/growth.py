@@ -49,7 +49,8 @@ def grow(replica: Grows, data_dir: DataDir, storage: Storage, found: Recovery, b
     if [(member.replica, member.disk_id) for member in old] != [(meta.replica_id, meta.disk_id)]:
         raise DataDirError(
             f"data directory {data_dir.directory.path}: the cell has {len(old)} members, which are no majority of "
-            f"{len(members)}: grow it to at most {2 * len(old) - 1} first, and add the others when all of these vote")
+            f"{len(members)}: list only the old ones again, add the others as learners, then list and promote them. "
+            f"Or grow it to at most {2 * len(old) - 1} first, and add the others when all of these vote")
     disks, founding = {meta.replica_id: meta.disk_id}, members_founding(entry or replica.members())
     value = members_value(meta.cell_id, 0, replica.incarnation(), disks, meta.level, founding)
     group = learned_group(

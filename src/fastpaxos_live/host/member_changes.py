@@ -293,8 +293,8 @@ def _check_founders(context: Context, present: Sequence[Member], wanted: Sequenc
         if are_minority(listed, map(seat_of, after)) and not are_minority(listed, map(seat_of, present)):
             raise Refused(
                 f"{seat.name} runs with --new, and lists only {' and '.join(listed)}: that would be no majority, and "
-                "with empty directories would found a second cell. First append a [[replica]] table for each new "
-                "voter to its file, or start it without --new")
+                "with empty directories would found a second cell. First add the new voters as learners, then append a "
+                "[[replica]] table for each new voter to its file, and then promote them. Or start it without --new")
 
 
 async def _propose(context: Context, members: list[Member]) -> None:
