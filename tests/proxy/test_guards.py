@@ -5,7 +5,7 @@ import socket
 import ssl
 import subprocess
 import sys
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from functools import wraps
 
 import pytest
@@ -13,7 +13,7 @@ from tests.kit import ROOT
 from tests.kit.programs import run
 from tests.kit.proxies import proxy_to
 
-from fastpaxos_live.testing import HOST, LONG_LEASE, WAIT_S, Cell
+from fastpaxos_live.testing import HOST, LONG_LEASE, WAIT_S, Cell, request
 
 PUBLIC = "192.0.2.1"
 NETWORK = f'ip link set lo up; ip address add {PUBLIC}/32 dev lo; exec "$@"'
@@ -64,8 +64,8 @@ def test_other_machines_are_served_only_while_the_cell_has_a_password(tmp_path):
         (admin := cell.client(1)).execute_command("ACL SETUSER proxy on >its +fpl.proxy|master")
         with door(cell, tmp_path, env={"FASTPAXOS_USER": "proxy", "FASTPAXOS_PASSWORD": "its"}) as connect:
             assert ask(connect(HOST), b"SET k secret", b"GET k") == SECRET
-            for request in b"FLUSHALL", b"GET k", b"AUTH default x", b"MULTI", b"SUBSCRIBE c", b"SYNC", b"BLPOP l 0":
-                assert ask(sock := connect(PUBLIC), request).startswith(b"-DENIED the cell has no password")
+            for line in b"FLUSHALL", b"GET k", b"AUTH default x", b"MULTI", b"SUBSCRIBE c", b"SYNC", b"BLPOP l 0":
+                assert ask(sock := connect(PUBLIC), line).startswith(b"-DENIED the cell has no password")
                 assert not sock.recv(1)
             admin.execute_command("ACL SETUSER default >own")
             assert ask(connect(PUBLIC), b"GET k").startswith(b"-NOAUTH")
@@ -106,7 +106,38 @@ def test_the_certificate_of_the_proxy_stands_only_for_that_of_a_client(tmp_path)
 def test_only_a_stranger_on_another_machine_is_closed(tmp_path):
     with Cell(tmp_path / "cell", 1, lease=LONG_LEASE, password="own") as cell:
         with door(cell, tmp_path, env={"FASTPAXOS_PASSWORD": "own"}) as connect:
-            local, user, greeted, stranger = map(connect, (HOST, PUBLIC, PUBLIC, PUBLIC))
+            local, user, greeted, reset, stranger = map(connect, (HOST, PUBLIC, PUBLIC, PUBLIC, PUBLIC))
+            assert ask(reset, b"AUTH own") == b"+OK\r\n"
             assert ask(user, b"AUTH own") == b"+OK\r\n" and b"redis" in ask(greeted, b"HELLO 3 AUTH default own")
             assert ask(stranger, b"AUTH wrong").startswith(b"-WRONGPASS") and not stranger.recv(1)
+            assert ask(reset, b"RESET") == b"+RESET\r\n" and not reset.recv(1)
             assert ask(local, b"AUTH own", b"PING") == ask(user, b"PING") == ask(greeted, b"PING") == b"+PONG\r\n"
+
+
+@in_own_network
+def test_a_stranger_on_another_machine_has_the_limits_of_a_replica(tmp_path):
+    value, refusal = bytes(1 << 20), b"-ERR Protocol error: unauthenticated %b length\r\n"
+    with Cell(tmp_path / "cell", 1, lease=LONG_LEASE, password="own") as cell:
+        with door(cell, tmp_path, "--memory", "16MiB", env={"FASTPAXOS_PASSWORD": "own"}) as connect:
+            user = connect(PUBLIC)
+            assert ask(user, b"AUTH own") == b"+OK\r\n"
+            user.sendall(request(b"SET", b"k", 2 * value)[:-2])
+            strangers = [connect(PUBLIC) for _ in range(24)]
+            for sock in strangers:
+                with suppress(OSError):
+                    sock.sendall(request(b"ECHO", value)[:-2])
+            assert ask(user, b"") == b"+OK\r\n"
+
+            for before in [], [b"AUTH own", b"RESET"]:
+                for data, kind in [
+                    (request(b"ECHO", value[: (16 << 10) + 1]), b"bulk"),
+                    (request(b"ECHO", value)[: 200 << 10], b"bulk"),
+                    (request(b"MGET", *10 * [b"k"]), b"multibulk"),
+                ]:
+                    sock = connect(PUBLIC)
+                    assert ask(sock, *before, b"ECHO " + b"x" * (16 << 10)).startswith(b"-NOAUTH")
+                    sock.sendall(data)
+                    assert sock.recv(1000) == refusal % kind and not sock.recv(1)
+
+            (sock := connect(PUBLIC)).sendall(request(b"AUTH", b"own") + request(b"SET", b"k", value))
+            assert sock.makefile("rb").read(10) == b"+OK\r\n+OK\r\n"

@@ -9,6 +9,7 @@ from ..codec.reply import OK, null_array
 from ..host.runtime import Task
 from ..request_kinds import Wait, is_unblocked, wait_of
 from ..spec.errors import ERR_PROXY_TOO_LARGE
+from ..spec.rights import STRANGER_ARGUMENTS_MAX, STRANGER_BULK_BYTES_MAX, STRANGER_US
 from . import kinds
 from ._relay import End, Session, elements
 from .kinds import Words, is_about_data, is_transient, kind_of, text_of
@@ -17,12 +18,15 @@ from .state import SUBSCRIBING, UNSUBSCRIBING, State
 
 QUEUED_MAX = 1024  # requests of a transaction that are sent together
 BLOCK_S = 300.0  # a longer wait is split, so that its session can't expire meanwhile
+STRANGER_BYTES_MAX = STRANGER_ARGUMENTS_MAX * (STRANGER_BULK_BYTES_MAX + 16)  # of its longest request
 
 QUEUED = b"+QUEUED\r\n"
 ERR_ABORTED = b"-EXECABORT Transaction discarded because of previous errors.\r\n"
 ERR_ONE_REDIS = b"-ERR the proxy is one plain Redis: connect without the mode for clusters or Sentinels\r\n"
 _REFUSED = b"cluster", b"sentinel", b"readonly", b"readwrite", b"asking", b"fpl.proxy"
 _HARMLESS = b"-ERR MULTI calls can not be nested\r\n", b"-ERR WATCH inside MULTI is not allowed\r\n"  # they abort none
+_ERR_STRANGER = b"-ERR Protocol error: unauthenticated %b length\r\n"
+_TOO_LONG = "its request is too long before a login"
 _HTTP = b"post", b"host:"
 _NULLS = null_array(2), null_array(3), b"$-1\r\n"
 
@@ -58,6 +62,27 @@ class Conversation(Moving):
         self._watched_at: End | None = None  # the connection that watches its keys
         self._parcels_at: End | None = None  # the connection that has been asked for parcels
         self._is_off = self._skips = False  # by CLIENT REPLY
+        self._stranger_s = STRANGER_US / 1e6  # left for its login
+
+    def is_stranger(self) -> bool:
+        """Return whether it is on another machine, and has no login."""
+        return self.is_remote and not self.state.has_login()
+
+    def limit_stranger(self, passed_s: float) -> None:
+        """Close a stranger whose time is up, or whose buffers no login can explain.
+
+        The relay shows only whole requests. Those behind one that waits have no limit yet, since it may be the login.
+        """
+        if self._stranger_s <= 0:
+            return self.end("it has not logged in", at_once=True)
+        self._stranger_s -= passed_s
+        if self.is_over or self.buffered <= STRANGER_BYTES_MAX:
+            return
+        if self.is_congested():
+            self.end("it has not logged in, and does not read", at_once=True)
+        elif self.kind() is None:
+            self.client.write(_ERR_STRANGER % b"bulk")
+            self.end(_TOO_LONG)
 
     def hold(self) -> None:
         self.changed.set()
@@ -104,6 +129,9 @@ class Conversation(Moving):
         self.drops_parcels = is_bare and not state.is_subscriber()  # they would pass for replies
         self.is_muted = self._is_off or self._skips
         self.is_slow = bool(self._transaction or state.caching or self._skips) or is_bare and state.is_subscriber()
+        self.is_slow |= self.is_stranger()
+        if state.has_login():
+            self._stranger_s = STRANGER_US / 1e6
 
     async def _step(self) -> bool:
         # Returns False if the relay can go on.
@@ -145,6 +173,8 @@ class Conversation(Moving):
         if kind == kinds.BROKEN:
             self.client.write(b"-ERR %b\r\n" % error if (error := self.syntax_error()) else b"")
             raise Gone
+        if self.is_stranger():
+            self._check_length(kind, words)
         if kind == kinds.TOO_LARGE:
             self._refuse(ERR_PROXY_TOO_LARGE)
         elif self._transaction is not None and _is_queued(words):
@@ -155,6 +185,12 @@ class Conversation(Moving):
             self.state.caching = []
         self.is_muted = self.is_muted and not was_skipped
         return True
+
+    def _check_length(self, kind: int, words: Words) -> None:
+        has_long_word = kind == kinds.TOO_LARGE or any(len(word) > STRANGER_BULK_BYTES_MAX for word in words)
+        if has_long_word or len(words) > STRANGER_ARGUMENTS_MAX:
+            self.client.write(_ERR_STRANGER % (b"bulk" if has_long_word else b"multibulk"))
+            raise Gone(_TOO_LONG)
 
     def _refuse(self, error: bytes) -> None:
         # The requests behind it have come already, and must not run as if it had never been sent.

@@ -13,7 +13,6 @@ from typing import NamedTuple
 
 from ..host.runtime import Runtime
 from ..spec.limits import LARGE_VALUE_BYTES_MAX
-from ..spec.rights import STRANGER_US
 from ..text import Address
 from ._relay import End, Relay
 from .conversation import Conversation
@@ -58,7 +57,6 @@ class Proxy:
         value_bytes_max = min(LARGE_VALUE_BYTES_MAX, options.memory_bytes // (COPIES + 1))
         self.relay = Relay(options.memory_bytes, value_bytes_max, on_touch, self._evict)
         self.clients: dict[Conversation, None] = {}
-        self._strangers: dict[Conversation, float] = {}  # remote clients without a login, and the seconds left for it
         self.master = Master(runtime, dial, addresses, login, self._move)
         token = b"%x" % runtime.random_id()
         self.shared = Shared(runtime, self.relay, dial, self.master, options.wait_s, options.breaks_max, token)
@@ -69,8 +67,7 @@ class Proxy:
         """Return the end of a new client. One on another machine must log in, and `remote` connects it to the cell."""
         self.clients[client := Conversation(self.shared, lambda client: self.clients.pop(client, None))] = None
         if remote is not None:
-            client.dial, client.is_remote = partial(self._dial, remote), True
-            self._strangers[client] = STRANGER_US / 1e6
+            client.dial, client.is_remote, client.is_slow = partial(self._dial, remote), True, True
         return client.client
 
     def stop(self) -> None:
@@ -101,7 +98,7 @@ class Proxy:
         for pool in self.shared.pools.values():
             while pool and pool[0].used_at + IDLE_TICKS < self.relay.ticks:
                 del pool[0]
-        self._end_strangers()
+        self._limit_strangers()
         silent_s = self.master.silent_s()
         for client in [*self.clients] if silent_s > min(UNSURE_S, self.shared.wait_s) else ():
             if client.server is not None and silent_s > self.shared.wait_s:
@@ -109,21 +106,21 @@ class Proxy:
             elif not client.is_congested():
                 client.invalidate()
 
-    def _end_strangers(self) -> None:
+    def _strangers(self) -> list[Conversation]:
+        return [client for client in self.clients if client.is_slow and client.is_stranger()]  # few are slow
+
+    def _limit_strangers(self) -> None:
         passed_s = TICK_S * (self.master.silent_s() < UNSURE_S)  # nobody can log in without a master
-        for client, left_s in [*self._strangers.items()]:
-            if client.is_over or client.state.has_login():
-                del self._strangers[client]
-            elif left_s <= 0:
-                client.end("it has not logged in", at_once=True)
-            else:
-                self._strangers[client] = left_s - passed_s
+        for client in self._strangers():
+            client.limit_stranger(passed_s)
 
     def _evict(self) -> None:
         if self._is_evicting:
             return
         self._is_evicting = True
         while self.relay.bytes > self.relay.bytes_max and self.clients:
-            largest = max(self.clients, key=lambda client: client.buffered)
+            strangers = self._strangers()
+            others_fit = self.relay.bytes - sum(client.buffered for client in strangers) <= self.relay.bytes_max
+            largest = max(strangers if others_fit else self.clients, key=lambda client: client.buffered)
             largest.end("all clients together exceed --memory, and it buffers most", at_once=True)
         self._is_evicting = False
