@@ -33,18 +33,24 @@ def resumed(cell: Talking, id: int, position: bytes, subscription: str, password
         ("&c", "resetchannels", "SUBSCRIBE c"),
         ("&c", "off", "SUBSCRIBE c"),
         ("", "on", "SSUBSCRIBE c"),
+        ("allchannels", "-@all +publish", "SUBSCRIBE c"),
+        ("&c", "-subscribe", "SUBSCRIBE c"),
+        ("&c*", "-psubscribe", "PSUBSCRIBE c*"),
+        ("&c", "-ssubscribe", "SSUBSCRIBE c"),
+        ("", "'(+publish &c)'", "SUBSCRIBE c"),
     ],
 )
 def test_a_later_right_gives_no_earlier_message(cell: Talking, before: str, meanwhile: str, subscription: str) -> None:
     position = position_after(cell, before)
-    for text in f"ACL SETUSER u {meanwhile}", "PUBLISH c secret; SPUBLISH c secret", "ACL SETUSER u on &c &c*":
+    later = "ACL SETUSER u on resetchannels &c &c* +@pubsub"
+    for text in f"ACL SETUSER u {meanwhile}", "PUBLISH c secret; SPUBLISH c secret", later:
         cell.ask("at master", text)
     for id in cell.serving, cell.follower:
         heard = resumed(cell, id, position, subscription)
         assert b"secret" not in heard and b"-NOMESSAGES" in heard
 
 
-@pytest.mark.parametrize("change", ["other on", "u &more", "u resetpass >new", "u allchannels"])
+@pytest.mark.parametrize("change", ["other on", "u &more", "u resetpass >new", "u allchannels", "u -psubscribe"])
 def test_a_right_that_has_lasted_gives_all(cell: Talking, change: str) -> None:
     position = position_after(cell, "&c")
     for text in "PUBLISH c 1", f"ACL SETUSER {change}", "PUBLISH c 2":
@@ -52,6 +58,12 @@ def test_a_right_that_has_lasted_gives_all(cell: Talking, change: str) -> None:
     for id in cell.serving, cell.follower:
         heard = resumed(cell, id, position, "SUBSCRIBE c", "new" if "new" in change else "pw")
         assert message(b"c", b"1") + message(b"c", b"2") in heard and heard.endswith(b"+OK\r\n")
+
+
+def test_the_right_of_a_selector_gives_all(cell: Talking) -> None:
+    position = position_after(cell, "'(+subscribe &c)'")
+    cell.ask("at master", "PUBLISH c 1")
+    assert message(b"c", b"1") in resumed(cell, cell.follower, position, "SUBSCRIBE c")
 
 
 def test_a_right_from_after_the_position_gives_the_later_messages(cell: Talking) -> None:

@@ -8,7 +8,7 @@ from ..reply import LATER, CommandError, Encoded
 from ..request import Request
 from ..sentinel import Sentinel
 from ..users.access import Access
-from .pubsub import may_hear
+from .pubsub import may_subscribe
 
 _GAP = "NOMESSAGES this replica does not have all messages after that position"
 
@@ -53,7 +53,7 @@ class ProxyCommands:
         grant = self._access.grant_of(client)
         history.resume(
             listener,
-            lambda users: may_hear(grant and users.grant_of_user(grant.user), listener),
+            lambda users: may_subscribe(grant and users.grant_of_user(grant.user), listener),
             lambda is_whole: request.answer(Encoded(OK) if is_whole else CommandError(_GAP)),
         )
         self._hub.continue_soon()

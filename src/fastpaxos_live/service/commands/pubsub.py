@@ -2,11 +2,12 @@
 
 import re
 from collections.abc import Iterator, Sequence
+from itertools import groupby
 
 from ...codec.glob import Glob, pattern_work
 from ...codec.reply import bulk
 from ...codec.slots import key_slot
-from ...codec.users import Demand, Grant
+from ...codec.users import Demand, Grant, Rule
 from ...host.cluster.agent import Agent
 from ...host.pushes.audience import CHANNEL, PATTERN, SHARD, STEP_NAMES
 from ...host.pushes.channels import TooMany
@@ -205,7 +206,7 @@ class PubsubCommands:
                 outlets.cut(listener)
             if not listener.gets_messages():
                 continue
-            if not may_hear(self._access.grant_of(client), listener):
+            if not _may_hear(self._access.grant_of(client), listener):
                 outlets.cut(listener)
 
     def follow_map(self) -> None:
@@ -218,9 +219,29 @@ class PubsubCommands:
             channels.keep_shards(lambda name: owners[key_slot(name)] == OWNER_SELF)
 
 
-def may_hear(grant: Grant | None, listener: Listener) -> bool:
-    """Return whether a user with these rights may have all the subscriptions of a connection."""
-    return grant is not None and (grant.is_free or not denial_of(_only_channels(grant), _demands(listener, grant)))
+def _may_hear(grant: Grant | None, listener: Listener) -> bool:
+    # Returns whether a user with these rights may keep all the subscriptions of a connection.
+    if grant is None or grant.is_free:
+        return grant is not None
+    demands = (demand for kind in range(len(_SUBSCRIBES)) for demand in _demands(listener, kind, grant))
+    return not denial_of(_only_channels(grant), demands)
+
+
+def may_subscribe(grant: Grant | None, listener: Listener) -> bool:
+    """Return whether a user with these rights could make all the subscriptions of a connection."""
+    if grant is None or grant.is_free:
+        return grant is not None
+    grants = (_with_command(grant, COMMANDS[name]) for name in _SUBSCRIBES)
+    return not any(denial_of(each, _demands(listener, kind, each)) for kind, each in enumerate(grants))
+
+
+def _with_command(grant: Grant, command: Command) -> Grant:
+    # Returns only the selectors that allow this command.
+    rules: list[Rule] = []
+    for is_border, group in groupby(grant.rules, lambda rule: rule.kind == rights.RULE_SELECTOR):
+        if not is_border and not denial_of(grant._replace(rules=(selector := (*group,))), [Demand(command, None)]):
+            rules += [*selector, Rule(rights.RULE_SELECTOR)]
+    return grant._replace(rules=tuple(rules))
 
 
 def _only_channels(grant: Grant) -> Grant:
@@ -229,7 +250,7 @@ def _only_channels(grant: Grant) -> Grant:
     return grant._replace(rules=tuple(rules))
 
 
-def _demands(listener: Listener, grant: Grant) -> Iterator[Demand]:
+def _demands(listener: Listener, kind: int, grant: Grant) -> Iterator[Demand]:
     # Yields the subscriptions that no plain rule allows. A whole check of each name would hold up the replica.
     rules = [rule for rule in grant.rules if rule.kind == rights.RULE_KEYS and rule.bits & rights.KEY_CHANNEL]
     if any(rule.bits & rights.KEYS_ALL for rule in rules):
@@ -237,11 +258,10 @@ def _demands(listener: Listener, grant: Grant) -> Iterator[Demand]:
     texts = {rule.text for rule in rules}
     plain = {*filter(_PLAIN.fullmatch, texts)}
     prefixes = tuple(pattern[:-1] for pattern in plain if pattern.endswith(b"*"))
-    for kind, names in enumerate(listener.names):
-        command = COMMANDS["psubscribe" if kind == PATTERN else "subscribe"]
-        uses = command.key_uses()[0]
-        for name in names:
-            if listener.overheard and (kind, name) in listener.overheard:
-                continue
-            if not (name in texts if kind == PATTERN else name in plain or name.startswith(prefixes)):
-                yield Demand(command, b"", [(name, uses)])
+    command = COMMANDS[_SUBSCRIBES[kind]]
+    uses = command.key_uses()[0]
+    for name in listener.names[kind]:
+        if listener.overheard and (kind, name) in listener.overheard:
+            continue
+        if not (name in texts if kind == PATTERN else name in plain or name.startswith(prefixes)):
+            yield Demand(command, None, [(name, uses)])
