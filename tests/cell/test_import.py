@@ -96,6 +96,17 @@ def test_a_backup_through_pipes(client, address, closed, capsysbinary, monkeypat
     assert b"1 keys" in asked(capsysbinary, "import", address, "--dry-run"), "a cell is a source, too"
 
 
+@pytest.mark.parametrize("pack", [bytes, gzip.compress])
+def test_joined_backups_are_refused(client, address, capsys, tmp_path, pack):
+    for key in "a", "b":
+        client.set(key, 1)
+        asked(capsys, "backup", address, str(tmp_path / key))
+        client.delete(key)
+    (joined := tmp_path / "joined").write_bytes(b"".join(pack((tmp_path / key).read_bytes()) for key in "ab"))
+    assert "other bytes after its end" in asked(capsys, "import", str(joined), address, code=1)
+    assert not client.exists("a", "b")
+
+
 @pytest.mark.parametrize("format", ["json", "resp"])
 def test_an_export_does_not_control_the_terminal(client, address, capsys, monkeypatch, format):
     client.set("\x1b[2J", "\x9b2J\r\x07")

@@ -260,6 +260,14 @@ def test_a_damaged_dump_gives_no_key(tmp_path):
                 next(files.entries(str(tmp_path / "dump"), Tally(1 << 20)))
 
 
+@pytest.mark.parametrize("gap", [0, 100, 100_000])
+def test_nothing_but_blanks_may_follow_a_dump(tmp_path, gap):
+    padded = DUMPS[0].read_bytes() + b"\n" * gap
+    assert len(read(tmp_path, padded)[0]) == len(read(DUMPS[0])[0])
+    with pytest.raises(InputError, match="trailing data"):
+        read(tmp_path, padded + DUMPS[1].read_bytes())
+
+
 def test_types_of_the_latest_releases_are_skipped(tmp_path):
     """A dump built here, without a checksum: a template and its hash, the value of a module, and its notes."""
     module = b"\x02\x05\x05\x02xy\x04" + bytes(8) + b"\x00"

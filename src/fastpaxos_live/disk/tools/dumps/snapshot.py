@@ -81,14 +81,17 @@ class Single(NamedTuple):
     pieces: Pieces | None  # of a collection
 
 
-def batches_in(file: Readable, *, room: int = SHORT_BYTES, only_large: bool = False) -> Iterator[Batch | Single]:
+def batches_in(
+    file: Readable, *, room: int = SHORT_BYTES, only_large: bool = False, alone: bool = False
+) -> Iterator[Batch | Single]:
     """Yield all that has not expired at the snapshot's time, with wall times. Raises BadSnapshot, ValueError, OSError.
 
-    With `only_large` it may skip strings and packed collections.
+    With `only_large` it may skip strings and packed collections. With `alone` the file must have nothing else.
     """
     cell_id = cell_of(file)
     scope = Scope(share_of(file).map, time_of(file), offset_in(file), room, only_large)
-    yield from batches_of(read_chunks(file, cell_id, handle_in(file, cell_id), OF_DATABASES), scope, file, cell_id)
+    chunks = read_chunks(file, cell_id, handle_in(file, cell_id), OF_DATABASES, alone=alone)
+    yield from batches_of(chunks, scope, file, cell_id)
 
 
 def batches_of(

@@ -32,6 +32,7 @@ from .tally import Found, Tally
 
 SPOOL_BYTES = 32 << 20  # in memory; more go to a temporary file
 SHOWN_KEYS = 1000
+TRAILING_BYTES = 1 << 16  # of one read behind a dump
 LOOK_LINES = 100  # for the first one that is not blank or a comment
 
 _RESP = re.compile(rb"(\xef\xbb\xbf)?(\s|#.*\n)*\*[0-9]+\r?\n")
@@ -163,7 +164,7 @@ def _own_keys(file: ReadFile, tally: Tally) -> Iterator[Batch | Found]:
         else:  # another cell may have had other versions
             tally.extras.merge(LIBRARY, tally.extras.libraries, libraries)
 
-    return own_keys(file, take)
+    return own_keys(file, take, alone=True)
 
 
 def _of_dump(stream: Stream, tally: Tally) -> Iterator[Batch | Found]:
@@ -173,7 +174,8 @@ def _of_dump(stream: Stream, tally: Tally) -> Iterator[Batch | Found]:
         yield from dump.batches()
         tally.take_libraries(dump.libraries)
         # Reading to the end also has a decompressor check its sum. A master's dump may end with an EOF marker.
-        if not re.fullmatch(rb"[0-9a-f]{40}|\s*", dump.read(100)):
+        parts = iter(lambda: dump.read(TRAILING_BYTES), b"")
+        if not re.fullmatch(rb"[0-9a-f]{40}|\s*", next(parts, b"")) or not all(map(bytes.isspace, parts)):
             raise InputError(f"{stream.label}: trailing data after the end of the dump")
         return
     keyspace = Keyspace(is_logged=True)

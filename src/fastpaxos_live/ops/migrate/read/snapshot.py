@@ -16,14 +16,14 @@ from ..entries import found_of
 
 
 def own_keys(
-    file: Readable, on_libraries: Callable[[dict[bytes, bytes]], object], time_ms: int = 0
+    file: Readable, on_libraries: Callable[[dict[bytes, bytes]], object], time_ms: int = 0, *, alone: bool = False
 ) -> Iterator[Batch | Entry | Compound]:
     """Yield those of its cell's slots, without fields that have expired at that time. Raises BadSnapshot, OSError.
 
-    `on_libraries` gets the code of each function library, by its name.
+    `on_libraries` gets the code of each function library, by its name. With `alone` the file must have nothing else.
     """
     try:
-        for found in batches_in(file, room=compound.PIECE_BYTES):
+        for found in batches_in(file, room=compound.PIECE_BYTES, alone=alone):
             if found.database < DATABASES_MAX or isinstance(found, Batch):
                 yield key_of(found, time_ms)
             elif holds_libraries(found.database, found.entry.key):
