@@ -160,10 +160,11 @@ def test_joined_streams_are_read_whole_or_refused(pack, kind):
     ("data", "content"),
     [
         (lzma.compress(b"a") + bytes(4) + lzma.compress(b"b") + bytes(1 << 17), b"ab"),
+        (bz2.compress(b"a") + bytes(3) + bz2.compress(b"b") + bytes(1 << 17), b"ab"),
         (b"\x50\x2a\x4d\x18\x04\0\0\0size" + zstd.compress(b"ab"), b"ab"),
         ("BZh9,größe\n".encode(),) * 2,
     ],
-    ids=["padded xz", "pzstd", "text"],
+    ids=["padded xz", "padded bzip2", "pzstd", "text"],
 )
 def test_unusual_files_are_read(data, content):
     assert unpacked(io.BytesIO(data), "f").read() == content

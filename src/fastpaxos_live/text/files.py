@@ -102,17 +102,17 @@ def _line_ends(before: str, piece: str) -> int:
 class _Streams:
     """The content of joined streams. Python's readers of bzip2 and xz take a damaged one for garbage, and just end."""
 
-    def __init__(self, file: Stream, decompressor: Callable[[], Any], padding: bytes = b"") -> None:
-        self._file, self._next, self._padding, self._present = file, decompressor, padding, decompressor()
+    def __init__(self, file: Stream, decompressor: Callable[[], Any]) -> None:
+        self._file, self._next, self._present = file, decompressor, decompressor()
 
     def read1(self, size: int) -> bytes:
         while True:
             if self._present.eof:
-                data = self._present.unused_data.lstrip(self._padding)
+                data = self._present.unused_data.lstrip(b"\0")  # padding, as of xz or a tape
                 while not data:
                     if not (data := self._file.read1()):
                         return b""
-                    data = data.lstrip(self._padding)
+                    data = data.lstrip(b"\0")
                 self._present = self._next()
             elif not self._present.needs_input:
                 data = b""
@@ -132,7 +132,7 @@ def _content(stream: Stream, format: str) -> Any:
     if format == "bz2":
         return _Streams(stream, BZ2Decompressor)
     if format == "xz":
-        return _Streams(stream, lambda: LZMADecompressor(FORMAT_XZ), padding=b"\0")
+        return _Streams(stream, lambda: LZMADecompressor(FORMAT_XZ))
     return xopen(stream, "rb", threads=0, format=format)
 
 
