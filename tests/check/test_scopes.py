@@ -11,7 +11,7 @@ from fastpaxos_live.check.scopes import ONE_CONNECTION, SCOPES
 STATES = {
     "two in flight, marks": 368_535, "one to three": 209_461, "lease and a removal": 1713, "add or remove": 243_258,
     "a change taken over": 47_770, "a lost promise": 826_538, "boost": 541_234, "a snapshot": 3_261_808,
-    "held reads": 811_507,
+    "held reads": 799_453,
 }  # fmt: skip
 assert STATES.keys() <= {scope.name for scope in SCOPES}
 

@@ -108,6 +108,7 @@ UNSIMULATED = {
     # These need a partner that answers the crashed replica, but not the master, or that is frozen as a candidate.
     "any heartbeat ends the mark of a crash",
     "three of four partners end the mark of a crash",
+    "a replica votes as usual once it has its promise",  # the master would have to fail before the next commit
 }
 
 # Exceptions that they raise before any check finds them.

@@ -30,6 +30,7 @@ SCOPE_OF = {
     "confirm a master that has a successor": "confirmed reads",
     "only elections heed a crash": "a lying disk",
     "elections do not heed a crash": "a lying disk",
+    "a replica votes as usual once it has its promise": "a lying disk is trusted again",
     "a boost does not heed a crash": "a lying disk, boost",
     "a lease does not heed a crash": "a lying disk and leases",
     "a confirmation does not heed a crash": "a lying disk, reads",

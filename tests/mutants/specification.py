@@ -282,6 +282,7 @@ MUTANTS = (
         "elections do not heed a crash", "coordinator",
         "{m.sender}, c.partners | m.partners)", "{m.sender}, NOBODY)",
     ),
+    SpecMutant("a replica votes as usual once it has its promise", "acceptor", "named_in_votes(m.now)", "named(m.now)"),
     SpecMutant("a boost does not heed a crash", "boost", "votes, own.coordinator.partners)", "votes, NOBODY)"),
     SpecMutant("a lease does not heed a crash", "acceptor", "m.sent, a.partners(m))", "m.sent, NOBODY)"),
     SpecMutant(

@@ -124,6 +124,7 @@ SUBJECTS = {
     "rebuild of five, wide": "a replica with a new disk votes at once",
     "held reads, wide": "a read is confirmed by an older answer",
     "sub-leases, wide": "a boost forgets the holders",
+    "a lying master": "elections do not heed a crash",
 }
 
 

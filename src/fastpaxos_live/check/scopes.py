@@ -106,17 +106,19 @@ def _promise(replica: int) -> tuple[tuple[str, int, int | str], ...]:
     return ("deliver", replica, "Propose"), ("deliver", 2, "Promise")
 
 
+def _roll_call(crashed: int, *others: int) -> tuple[tuple[str, int, int | str], ...]:
+    answers = (step for one in others for step in (("deliver", one, "Prevote"), ("deliver", crashed, "PrevoteReply")))
+    return ("tick", 1, 0), ("deliver", crashed, "Heartbeat"), *answers
+
+
 _ELECTED_OF_FIVE = (("stand", 2, 0), *_promise(3), *_promise(4))
 _FORGETS = (("lie", 3, 0),)
 _SUCCESSOR_FORGOTTEN = (
     *(("pass", replica, 0) for replica in (1, 2, 3) * 3), *_FORGETS, ("stand", 2, 0), *_promise(3), ("tick", 2, 0),
     ("deliver", 3, "Accept"), ("lie", 3, 0),
 )  # fmt: skip
-_WRITE_FORGOTTEN = (*_FORGETS, ("submit", 1, 0), ("deliver", 3, "Accept"), ("lie", 3, 0))
-_PROMISE_FORGOTTEN = (
-    ("lie", 5, 0), ("stand", 2, 0), *_promise(5), ("lie", 5, 0), ("tick", 1, 0), ("deliver", 5, "Heartbeat"),
-    *(step for other in (1, 3, 4) for step in (("deliver", other, "Prevote"), ("deliver", 5, "PrevoteReply"))),
-)  # fmt: skip
+_WRITE_FORGOTTEN = (*_FORGETS, ("submit", 1, 0), ("deliver", 3, "Accept"), ("lie", 3, 0), *_roll_call(3, 1, 2))
+_PROMISE_FORGOTTEN = (("lie", 5, 0), ("stand", 2, 0), *_promise(5), ("lie", 5, 0), *_roll_call(5, 1, 3, 4))
 
 
 def five_ticks(replicas: int) -> tuple[tuple[str, int, int], ...]:
@@ -230,9 +232,9 @@ SCOPES = (
         {**LYING, **TIME, "ticks": 4, "beats": 2, "opening": _SUCCESSOR_FORGOTTEN},
     ),
     Scope(
-        "a lying disk is trusted again", "a disk has forgotten a write; a tick, two heartbeats, an election",
+        "a lying disk is trusted again", "a disk has forgotten a write, and all have answered it; a tick, an election",
         {**LYING, "submits": 1, "ticks": 1, "skew": 1, "beats": 2, "beaters": 1, "reads": 1, "unasked": 1,
-         "teach": voters(3), "opening": _WRITE_FORGOTTEN, "steps": 9}, bounded=True,
+         "teach": voters(3), "opening": _WRITE_FORGOTTEN, "steps": 11}, bounded=True,
     ),
     Scope(
         "a forgotten promise", "one of five forgets its promise to a candidate, and the three others answer it",
