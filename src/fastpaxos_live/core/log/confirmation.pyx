@@ -19,17 +19,17 @@ cdef inline uint64_t log_confirmed_round(const Log *log) noexcept nogil:
 
 cdef inline void log_want_round(Log *log) noexcept nogil:
     # Let log_ask_majority begin the next round.
-    log.confirmation.is_wanted = True
+    log.asking.is_wanted = True
 
 
 cdef inline void confirmation_reset(Log *log) noexcept nogil:
     # Begin anew, with another role or other members.
-    log.confirmation.next_at = log.confirmation.quickest = 0
+    log.asking.next_at = log.asking.quickest = 0
 
 
 cdef bint confirmation_begins_round(Log *log) noexcept nogil:
     # Whether the round that is wanted begins now.
-    cdef Asking *c = &log.confirmation
+    cdef Asking *c = &log.asking
     cdef bint is_open = confirmation_is_open(&log.machines)
     debug_expect(c.is_wanted and log.served, b"only a master asks, and only for a reason")
     if is_open and log.now < c.next_at:
@@ -42,7 +42,7 @@ cdef bint confirmation_begins_round(Log *log) noexcept nogil:
 
 cdef inline bint confirmation_asks_again(Log *log) noexcept nogil:
     # Whether a round is late, so that all voters are asked now.
-    cdef Asking *c = &log.confirmation
+    cdef Asking *c = &log.asking
     if not confirmation_is_open(&log.machines) or log.now < c.late_at:
         return False
     c.next_at, c.late_at, c.all_at = <uint64_t>INSTANCE_MAX, log.now + log.settings.beat_us, 0
@@ -50,14 +50,14 @@ cdef inline bint confirmation_asks_again(Log *log) noexcept nogil:
 
 
 cdef void confirmation_note_quickest(Log *log) noexcept nogil:
-    cdef Confirmation *c = &log.machines.confirmation
-    debug_expect(0 < c.confirmed <= c.asked, b"only a round that has begun can be confirmed")
-    log.confirmation.quickest = machines_exceeding(&log.machines, c.answered, c.confirmed - 1)
+    cdef const Confirmation *answers = &log.machines.confirmation
+    debug_expect(0 < answers.confirmed <= answers.asked, b"only a round that has begun can be confirmed")
+    log.asking.quickest = machines_exceeding(&log.machines, answers.answered, answers.confirmed - 1)
     confirmation_wait_anew(log)
 
 
 cdef void confirmation_send(Log *log, const Message *question) noexcept nogil:
-    cdef Asking *c = &log.confirmation
+    cdef Asking *c = &log.asking
     cdef Head h = log_head(log, CONFIRM, question.number)
     debug_expect(question.instance == log.machines.confirmation.asked, b"a question is about the last round")
     h.instance = question.instance
@@ -68,7 +68,7 @@ cdef void confirmation_send(Log *log, const Message *question) noexcept nogil:
 
 cdef inline uint64_t confirmation_round_trip(const Log *log) noexcept nogil:
     cdef uint64_t longest = 0
-    cdef uint32_t rest = log.confirmation.quickest
+    cdef uint32_t rest = log.asking.quickest
     while rest:
         longest = u64_max(longest, log.peers[lowest_bit(rest)].round_trip_us)
         rest &= rest - 1
@@ -76,7 +76,7 @@ cdef inline uint64_t confirmation_round_trip(const Log *log) noexcept nogil:
 
 
 cdef inline void confirmation_wait_anew(Log *log) noexcept nogil:
-    log.confirmation.late_at = log.now + CONFIRM_LATE_US + CONFIRM_LATE_TRIPS * confirmation_round_trip(log)
+    log.asking.late_at = log.now + CONFIRM_LATE_US + CONFIRM_LATE_TRIPS * confirmation_round_trip(log)
 
 
 cdef inline bint confirmation_offer(Log *log, uint32_t to, Head *question) noexcept nogil:

@@ -48,7 +48,7 @@ cdef struct Log:
     Divergence divergence           # comparisons of log hashes with the master's
     Lag lag                         # how far this replica is behind its master
     HandOverPause pause             # the pause of requests during a hand-over
-    Asking confirmation       # the rounds in which a majority confirms that this replica is still master
+    Asking asking             # when and whom this master asks whether it is still master
     SubLeases sub_leases            # the horizons of sub-leases: bounds for the master's clock while they last
     Serials serials                 # the serial numbers of published messages, which promises report to a new master
     bint abstains                   # the machines take the disk for stalled, so that they stay out of elections
@@ -239,7 +239,7 @@ cdef uint64_t log_wakeup(Log *log) noexcept nogil:
     if pending_is_ready(log):
         return log.now
     if confirmation_is_open(&log.machines):
-        return u64_min(timers_wakeup(log), log.confirmation.late_at)
+        return u64_min(timers_wakeup(log), log.asking.late_at)
     return timers_wakeup(log)
 
 
@@ -371,7 +371,7 @@ cdef inline bint log_may_read(Log *log) noexcept nogil:
 cdef inline void log_ask_majority(Log *log) noexcept nogil:
     # Begin a round of confirmation if one is wanted and due. The clock must have been read after the round was
     # requested.
-    if log.confirmation.is_wanted and log.served and confirmation_begins_round(log):
+    if log.asking.is_wanted and log.served and confirmation_begins_round(log):
         paxos_raise(log, M_ASK)
 
 

@@ -15,7 +15,7 @@ from .settings import Clock, LogSettings
 
 
 @dataclass(slots=True)
-class Confirmation:
+class Asking:
     """The timing of one replica's questions."""
 
     settings: LogSettings

@@ -21,7 +21,7 @@ from ...spec.formats import (
 from ...spec.limits import BATCH_BYTES, LATE_MAX, SLOT_BYTES_LARGE, TIME_MS_MAX
 from . import machines as M
 from .catchup import CatchUp
-from .confirmation import Confirmation
+from .confirmation import Asking
 from .disk import LogDisk
 from .divergence import Divergence
 from .entries import Entries
@@ -97,7 +97,7 @@ class Events:
     catchup: CatchUp
     dropped: list[int]
     sub_leases: SubLeases
-    confirmation: Confirmation
+    asking: Asking
     held: deque[Held] = field(default_factory=deque)
     is_started: bool = False  # the replay is over, and the clock is set
     served: bool = False  # whether this replica is master, as last reported to the layer above
@@ -186,7 +186,7 @@ class Events:
             elif m.type == M.M_ACCEPT:
                 self._send_accept(action.to, m, source)
             elif m.type == M.M_CONFIRM:
-                self.confirmation.send(self._frame(m))
+                self.asking.send(self._frame(m))
             elif m.type == M.M_CONFIRMED:
                 self.peers[action.to].links[1].offer(self._frame(m))
             else:
@@ -207,7 +207,7 @@ class Events:
         elif m.type == M.M_WANT:
             self.noop_wanted = True
         elif m.type == M.M_NOTE_QUICKEST:
-            self.confirmation.note_quickest()
+            self.asking.note_quickest()
 
     # --- chosen entries
     def apply_chosen(self) -> None:
@@ -249,7 +249,7 @@ class Events:
     def _report_role(self) -> None:
         if self.is_serving() != self.served:
             self.served = not self.served
-            self.confirmation.reset()
+            self.asking.reset()
             self.host.on_role()
 
     def reconfigure(self) -> None:
@@ -257,7 +257,7 @@ class Events:
         members = self.members
         members.incarnation = self.disk.incarnation = members.own_incarnation()
         members.group = self.disk.frontier()
-        self.confirmation.reset()
+        self.asking.reset()
         for id in members.ids:
             if (members.voters & ~self.machines.membership.members) >> id & 1:
                 self.raise_event(M.M_ADMITTED, source=id)

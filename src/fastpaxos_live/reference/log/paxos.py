@@ -38,7 +38,7 @@ from ...spec.limits import (
 from . import machines as M
 from .arrival import Arrival
 from .catchup import CatchUp, FetchServer
-from .confirmation import Confirmation
+from .confirmation import Asking
 from .disk import disk_of
 from .divergence import Divergence
 from .entries import Entries, InFlight
@@ -133,10 +133,10 @@ class PaxosLog:
         self.server = FetchServer(s, acceptor, disk, entries, peers, members, dropped)
         self.questions = machines.host = Questions(s, clock, disk, entries, members, space, Random(s.seed))
         self.sub_leases = SubLeases(clock, machines)
-        self.confirmation = Confirmation(s, clock, machines, peers, members)
+        self.asking = Asking(s, clock, machines, peers, members)
         events = self.events = Events(
             s, host, clock, machines, self.questions, disk, entries, peers, members, pending, divergence, self.catchup,
-            dropped, self.sub_leases, self.confirmation)
+            dropped, self.sub_leases, self.asking)
         self.serials = Serials(acceptor, disk, peers, members)
         self.lag = Lag(s, clock, acceptor)
         self.pause = HandOverPause(s, clock, machines, disk, peers, self.progress, members, events)
@@ -194,7 +194,7 @@ class PaxosLog:
         self.timers.tick(nudge)
         if not nudge:
             self.serials.look()
-            if self.confirmation.asks_again():
+            if self.asking.asks_again():
                 self.events.raise_event(M.M_OVERDUE)
             self.pause.tick()
 
@@ -204,7 +204,7 @@ class PaxosLog:
             is_unblocked = peer.bulk_blocked and peer.links[1].bulk < BULK_WAITING_BYTES
             if is_unblocked or peer.window.until and self.server.may_read_ahead(peer):
                 return self.time.now
-        return self.time.now if self.pending.is_ready() else min(self.timers.wakeup(), self.confirmation.wakeup())
+        return self.time.now if self.pending.is_ready() else min(self.timers.wakeup(), self.asking.wakeup())
 
     # --- mastership
     def serving(self) -> bool:
@@ -389,19 +389,19 @@ class PaxosLog:
 
     def want_round(self) -> None:
         """Let `ask_majority` begin the next round of confirmation."""
-        self.confirmation.is_wanted = True
+        self.asking.is_wanted = True
 
     def ask_majority(self) -> None:
         """Begin a round of confirmation if one is wanted and due.
 
         The clock must have been read after the round was requested.
         """
-        if self.confirmation.is_wanted and self.events.served and self.confirmation.begins_round():
+        if self.asking.is_wanted and self.events.served and self.asking.begins_round():
             self.events.raise_event(M.M_ASK)
 
     def backs(self, master: int, number: int) -> bool:
-        """See `Confirmation.backs`."""
-        return self.confirmation.backs(master, number)
+        """See `Asking.backs`."""
+        return self.asking.backs(master, number)
 
     def is_majority_with(self, frame: Frame, number: int) -> bool:
         """Return whether this master and the sender of a frame, which `backs` it at that number, are a majority."""
