@@ -72,6 +72,7 @@ class AsyncLine(asyncio.BufferedProtocol):
         self._room = bytearray(_EMPTY.ljust(_ROOM_BYTES))
         self._unsent: list[bytes] = []
         self._opening: asyncio.Task[None] | None = None
+        self._writer: Any = None
         self._transport: Any = None
         self._timer: asyncio.TimerHandle | None = None
         self._progress_at = 0.0
@@ -204,8 +205,8 @@ class AsyncLine(asyncio.BufferedProtocol):
     def close(self, error: BaseException | None = None) -> None:
         """Close the line now. Each request that waits gets a copy of the error."""
         self._is_retired = True
-        if self._transport:  # first, so that no reply comes for the wrong request
-            self._transport.abort()
+        if self._writer:  # first, so that no reply comes for the wrong request
+            self._writer.transport.abort()
         elif self._opening:
             self._opening.cancel()
         self._idle.pop(self, None)
