@@ -177,4 +177,4 @@ def test_cancelled_values_leave_room_for_others():
     intake, value = Intake(lambda: None), bytes(8 << 20)
     assert all(intake.add(value).cancel() for _ in range(20))
     last = intake.add(b"last")
-    assert intake.join(True, None) == (b"last", False, [last])
+    assert intake.join() == (b"last", False, [last])
