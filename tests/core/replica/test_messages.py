@@ -239,10 +239,17 @@ def test_new_voters_may_not_know_what_the_old_ones_confirmed(core):
     assert cell.fail_over()[2:] == [[CLOSED, 9], [CLOSED, 9]]
 
 
-def test_a_learner_confirms_nothing(core):
+@pytest.mark.parametrize("is_rebuilding", [False, True])
+def test_a_learner_confirms_nothing(core, is_rebuilding):
     cell = Listening(core)
     voter, learner = cell.followers
-    cell.choose_voters(voter)
+    if is_rebuilding:  # its id votes, but with another disk. An entry for the members makes it promise
+        cell.stop(learner)
+        cell.groups[learner], cell.disks[learner] = [], (999, 0)
+        cell.boot(learner)
+        cell.replicas[learner].set_audience(None, True)
+    cell.choose_voters(*cell.followers[: 1 + is_rebuilding])
+    cell.got[learner].clear()
     cell.block(voter)
     cell.feed_client(cell.old, b"PUBLISH c 1")
     cell.run(2 * BEAT_US)
