@@ -35,6 +35,7 @@ class Client:
     resp: int = 2
     redirect: bool = False  # the client knows clusters, so it gets MOVED
     readonly: bool = False
+    is_proxied: bool = False  # a proxy has opened it, so it sees one Redis without replicas; RESET keeps this
     muted: bool = False  # since CLIENT REPLY OFF
     ends: bool = False  # the connection is closed after the next reply
     login: int = LOGIN_ANONYMOUS
