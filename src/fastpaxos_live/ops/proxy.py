@@ -7,7 +7,7 @@ import socket
 import ssl
 from collections.abc import Coroutine, Iterator, Sequence
 from contextlib import ExitStack, suppress
-from functools import partial
+from functools import lru_cache, partial
 from itertools import chain
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, NamedTuple
@@ -17,8 +17,9 @@ from ..proxy._relay import End
 from ..proxy.kinds import Words
 from ..proxy.proxy import Options, Proxy
 from ..server.edge._proxy import ProxyEdge
+from ..server.peers.resolver import Resolver
 from ..server.runtime import AsyncioRuntime
-from ..server.sockets import Binding, Listener, address_text, error_text, raise_file_limit, tune
+from ..server.sockets import Binding, Endpoint, Listener, address_text, error_text, raise_file_limit, tune
 from ..server.systemd import Notifier
 from ..server.tls.certificates import new_context
 from ..server.unix_socket import UnixSocket
@@ -29,7 +30,8 @@ if TYPE_CHECKING:
     from prometheus_client.core import Metric
 
 CLIENTS_MAX = 10_000
-CONNECT_S = 5.0  # also for a handshake
+CONNECT_S = 5.0  # to one IP address, with the handshake
+NAMES_MAX = 256  # of replicas, whose IP addresses are kept
 STOP_S = 10.0  # for the requests that have come
 TELL_S = 5.0  # without a master, between two lines about the reasons
 _LOOK_S = 0.05
@@ -88,6 +90,7 @@ class ProxyServer:
         self._addresses, self._login, self._log = addresses, login, self._runtime.log
         self._anonymous = login.trust and Trust(login.trust.ca)  # it shows no certificate
         self._tasks: set[asyncio.Task[None]] = set()
+        self._resolver_of = lru_cache(NAMES_MAX)(partial(Resolver, self._loop))
         self.proxy = Proxy(
             self._runtime,
             addresses,
@@ -139,6 +142,8 @@ class ProxyServer:
         master, told_at, has_warned = self.proxy.master, self._loop.time(), False
         while not stop.is_set():
             notifier.alive()
+            if master.conflict:
+                raise Refused(f"{master.conflict}: give the addresses of only one")
             if master.address is None and master.refusals and master.problems.keys() >= {*self._addresses}:
                 address, error = next(iter(master.refusals.items()))
                 if error.startswith("ERR unknown command"):
@@ -191,13 +196,19 @@ class ProxyServer:
         self._spawn(self._connect(trust, address, end))
 
     async def _connect(self, trust: Trust | None, address: Address, end: End) -> None:
+        # This goes on if the end is given up meanwhile, so that the next one begins with what it has found.
+        resolver = self._resolver_of(address)
+
+        async def connect(endpoint: Endpoint) -> None:
+            self._edge.add(await asyncio.wait_for(self._open(trust, address, *endpoint), CONNECT_S), end)
+            resolver.prefer(endpoint)
+
         try:
-            async with asyncio.timeout(CONNECT_S):
-                *others, last = await self._loop.getaddrinfo(*address, type=socket.SOCK_STREAM)
-                for found in others:
-                    with suppress(OSError):
-                        return self._edge.add(await self._open(trust, address, found[0], found[4]), end)
-                return self._edge.add(await self._open(trust, address, last[0], last[4]), end)
+            *others, last = await resolver.endpoints()
+            for endpoint in others:
+                with suppress(OSError):
+                    return await connect(endpoint)
+            await connect(last)
         except OSError as error:
             end.reason = error_text(error) or "it does not answer"
             end.abort()

@@ -5,6 +5,13 @@ the same. A wrong move costs time, never a write.
 
 The proxy asks each replica `FPL.PROXY MASTER` four times a second, and at once when one pushes that there is a new
 master. It moves to the one that calls itself the master with the highest epoch.
+
+A given address may be a tunnel, so it stands for a member while it answers as that member. The others are asked at the
+addresses that the cell lists.
+
+Two proxies with one list must not serve different cells. So no master counts before each given address was tried, and
+one of another cell is a conflict. Later on, it is only ignored if most have answered for this cell: another one may
+have got the address of a former member.
 """
 
 from collections.abc import Callable, Sequence
@@ -44,11 +51,13 @@ class Master:
         self.moves = 0
         self.problems: dict[Address, str] = {}  # why a replica does not answer
         self.refusals: dict[Address, str] = {}  # the errors among these
+        self.conflict = ""  # why the given addresses are refused; from then on there is no master
         self._epoch = 0  # of `address`
-        self._given = {*addresses}
+        self._given, self._untried = {*addresses}, {*addresses}
+        self._agreeing: list[Address] = []  # the given ones that have ever answered for this cell
         self._cell = b""  # its id and generation, by the last answer of a given address
         self._epochs: dict[Address, int] = {}  # of those that have called themselves the master, while connected
-        self._names: dict[Address, bytes] = {}
+        self._members: dict[Address, tuple[bytes, Address | None]] = {}  # as whom each answers: name, listed address
         self._tasks: dict[Address, Task] = {}
         self._changed: dict[Address, Event] = {}  # for which each task waits
         self._follow(addresses)
@@ -70,9 +79,11 @@ class Master:
             changed = self._changed[address] = Event()
             end = self._dial(address, changed.set)
             try:
-                await self._ask(address, end, changed)
+                if not await self._ask(address, end, changed):  # one broken connection is no reason for two moves
+                    self._members.pop(address, None)
             except Cancelled:
-                self._names.pop(address, None)
+                for facts in self._members, self.problems, self.refusals:
+                    facts.pop(address, None)
                 raise
             finally:
                 end.abort()
@@ -80,8 +91,9 @@ class Master:
                 self._note(address, 0)
             await sleep(ASK_S)
 
-    async def _ask(self, address: Address, end: End, changed: Event) -> None:
-        requests = self._login()
+    async def _ask(self, address: Address, end: End, changed: Event) -> bool:
+        # Returns at the end of the connection, whether it was ever of use.
+        requests, has_answered = self._login(), False
         while True:
             end.write(b"".join(encode(*words) for words in [*requests, [b"FPL.PROXY", b"MASTER"]]))
             replies, has_news, until = list[bytes](), False, self._runtime.now() + SILENT_S
@@ -92,12 +104,13 @@ class Master:
                     replies.append(value)
                 elif end.has_ended or self._runtime.now() >= until:
                     self.problems[address] = end.reason or "it does not answer"
-                    return
+                    return has_answered
                 else:
                     changed.clear()
                     await changed.wait(until - self._runtime.now())
             if not self._take(address, replies):
-                return
+                return has_answered
+            has_answered = True
             requests, is_urgent = [], not self.is_there.is_set and self._runtime.now() < self.confirmed_at + 2
             changed.clear()
             if not has_news and end.take() is None:
@@ -117,26 +130,39 @@ class Master:
             if not is_transient(error):
                 self.refusals[address] = str(problem)
             return False
-        if address in self._given and cell.partition(b".")[0] == (self._cell or cell).partition(b".")[0]:
-            self._cell = cell  # a restore or a recovery begins a generation
-        elif cell != self._cell:
+        if not self._is_own(address, cell):
             self.problems[address] = "another cell has this address"
             return False
         self.problems.pop(address, None)
         self.refusals.pop(address, None)
-        self._names[address] = name
+        self._members[address] = name, members.get(name)
         self._note(address, int(epoch))
-        known = {self._names.get(given) for given in self._given}
-        others = [member for name, member in members.items() if name not in known]
+        known = {self._members.get(given) for given in self._given}
+        others = [member for name, member in members.items() if (name, member) not in known]
         if address == self.address and int(epoch):
             self.confirmed_at, self.is_standalone = self._runtime.now(), bool(int(is_standalone))
             self._follow(others)
-        elif not self.is_there.is_set:  # a follower's list may be outdated, so it only adds
+        elif not self.is_there.is_set and not self._untried:  # a follower's list may be outdated, so it only adds
             self._follow([*self._tasks, *others])
         return True
 
+    def _is_own(self, address: Address, cell: bytes) -> bool:
+        if address not in self._given:
+            return cell == self._cell
+        if cell.partition(b".")[0] == (self._cell or cell).partition(b".")[0]:
+            self._cell = cell  # a restore or a recovery begins a generation
+            self._agreeing += [address] * (address not in self._agreeing)
+            return True
+        if address not in self._agreeing and (self.address is None or 2 * len(self._agreeing) <= len(self._given)):
+            self.conflict = f"{self._agreeing[0]} and {address} belong to different cells"
+        return False
+
     def _note(self, address: Address, epoch: int) -> None:
         self._epochs[address] = epoch
+        self._untried.discard(address)
+        if self._untried or self.conflict:
+            self.is_there.clear()
+            return
         # A master that hangs keeps its claim, but its successor has a higher epoch. Of two addresses that lead to
         # one master, the present one stays.
         best = max(self._epochs, key=lambda each: (self._epochs[each], each == self.address))
