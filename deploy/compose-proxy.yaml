@@ -3,10 +3,23 @@
 # Then run in this directory:
 #   PROXY_PASSWORD=PASSWORD docker compose -f compose.yaml -f compose-proxy.yaml up --wait
 services:
+  # It only holds the network, which would otherwise end with a restart of the proxy. Publish the ports of `app` here.
+  network:
+    image: fastpaxos-live:0.9.0
+    pull_policy: never
+    entrypoint: [sleep, infinity]
+    init: true
+    read_only: true
+    cap_drop: [ALL]
+    security_opt: ["no-new-privileges:true"]
+    restart: unless-stopped
   proxy:
     image: fastpaxos-live:0.9.0
     pull_policy: never
     command: [proxy, "r1:7001,r2:7001,r3:7001"]
+    network_mode: service:network
+    depends_on:
+      network: {condition: service_started, restart: true}
     environment: {FASTPAXOS_USER: proxy, FASTPAXOS_PASSWORD: "${PROXY_PASSWORD:?the password of the user proxy}"}
     read_only: true
     cap_drop: [ALL]
@@ -20,9 +33,10 @@ services:
       interval: 5s
       timeout: 3s
       start_period: 30s
-  # It connects to localhost:6379, and logs in as itself. It has the network of `proxy`, so publish its ports there.
+  # It connects to localhost:6379, and logs in as itself.
   app:
     image: registry.invalid/app
-    network_mode: service:proxy
+    network_mode: service:network
     depends_on:
-      proxy: {condition: service_healthy, restart: true}
+      network: {condition: service_started, restart: true}
+      proxy: {condition: service_healthy}

@@ -53,7 +53,8 @@ def test_the_sidecars_name_the_members_of_their_cells() -> None:
 
 def test_a_sidecar_outlives_its_application_and_has_room_for_its_buffers() -> None:
     proxy, app, mib = SERVICES["proxy"], SERVICES["app"], 2 * Options().memory_bytes >> 20
-    assert app["network_mode"] == "service:proxy" and app["depends_on"]["proxy"]["condition"] == "service_healthy"
+    assert app["network_mode"] == proxy["network_mode"] == "service:network"  # so it outlasts a restart of the proxy
+    assert app["depends_on"]["proxy"]["condition"] == "service_healthy"
     assert int(proxy["stop_grace_period"].removesuffix("s")) > STOP_S and SIDECAR["restartPolicy"] == "Always"
     assert (proxy["mem_limit"], SIDECAR["resources"]["limits"]["memory"]) == (f"{mib}m", f"{mib}Mi")
 
@@ -63,7 +64,7 @@ def test_compose_reads_the_sidecar(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("PROXY_PASSWORD", PASSWORD)
     services = parsed(DEPLOY / "compose.yaml", DEPLOY / "compose-proxy.yaml")
     assert services["proxy"]["environment"]["FASTPAXOS_PASSWORD"] == PASSWORD
-    assert services["proxy"]["networks"] == services["r1"]["networks"]
+    assert services["network"]["networks"] == services["r1"]["networks"]
 
 
 @pytest.mark.long

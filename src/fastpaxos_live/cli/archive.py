@@ -15,6 +15,7 @@ from ..ops.archive.store import open_store
 from ..ops.errors import CommandFailed
 from ..ops.metrics import parse_metrics
 from ..ops.remote.query import ADDRESS_HELP
+from ..ops.service import surviving_signals
 from ..server.logging import configure_logging
 from ..text import InputError, escape
 from .choices import seconds_option
@@ -69,7 +70,8 @@ def archive(
     service = Service(address, store, Options(keep or 0.0, base_every), one_cell, is_supervised=supervised)
     before = {each: signal.signal(each, lambda *_: stop.set()) for each in (signal.SIGTERM, signal.SIGINT)}
     try:
-        service.run(stop, listens)
+        with surviving_signals():
+            service.run(stop, listens)
     except CommandFailed as error:
         if service.is_stuck:
             print(escape(f"fastpaxos-live: {error}"), file=sys.stderr)

@@ -12,6 +12,7 @@ from ..ops.errors import CommandFailed
 from ..ops.metrics import parse_metrics, serve_metrics
 from ..ops.proxy import Doors, DoorTls, ProxyServer, Refused
 from ..ops.remote.query import ADDRESS_HELP
+from ..ops.service import surviving_signals
 from ..proxy.proxy import Options
 from ..server.listening import on_loopback
 from ..server.logging import configure_logging
@@ -80,7 +81,8 @@ def proxy(
             await server.run(Doors(binding, None if socket is None else str(socket), tls, insecure))
 
     try:
-        uvloop.run(run())
+        with surviving_signals():
+            uvloop.run(run())
     except Refused as error:
         raise CommandFailed(str(error)) from None
     except OSError as error:

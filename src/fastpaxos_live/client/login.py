@@ -63,13 +63,26 @@ if "maint_notifications_config" in signature(redis.Redis.__init__).parameters:  
     _NO_NOTICES["maint_notifications_config"] = _notices.MaintNotificationsConfig(enabled=False)
 
 
-@dataclass
-class _Loaded:
-    """The last context that a `Trust` could load."""
+class Reloading:
+    """A context for TLS that follows its files. While changed ones don't work, the earlier ones stay in use."""
 
-    context: ssl.SSLContext
-    stamps: list[object]  # of its files
-    refused: list[object] | None = None  # the stamps of later files that have not worked
+    def __init__(self, load: Callable[[], ssl.SSLContext], *files: Path | None) -> None:
+        """Call `load`, which raises InputError."""
+        self._load, self._files = load, files
+        self._stamps = [*map(_stamp_of, files)]  # first, so that no change is missed
+        self._context = load()
+        self._refused: list[object] | None = None  # the stamps of later files that have not worked
+
+    def context(self) -> ssl.SSLContext:
+        """Return the context for the next connection."""
+        if (stamps := [*map(_stamp_of, self._files)]) != self._stamps:
+            try:
+                self._context, self._stamps = self._load(), stamps
+            except InputError as error:  # a certificate and its key are replaced one after the other
+                if stamps != self._refused:
+                    self._refused = stamps
+                    logging.getLogger(__name__).warning("%s; the earlier files stay in use", error)
+        return self._context
 
 
 def _stamp_of(path: Path | None) -> object:
@@ -117,23 +130,11 @@ class Trust:
 
         As in a replica, changed files count at once, so a CA that was removed is not trusted any more.
         """
-        loaded, stamps = self._loaded, self._stamps()
-        if stamps != loaded.stamps:
-            try:
-                loaded.context, loaded.stamps = self._load(), stamps
-            except InputError as error:  # a certificate and its key are replaced one after the other
-                if stamps != loaded.refused:
-                    loaded.refused = stamps
-                    logging.getLogger(__name__).warning("%s; the earlier files stay in use", error)
-        return loaded.context
+        return self._loaded.context()
 
     @cached_property
-    def _loaded(self) -> _Loaded:
-        stamps = self._stamps()  # first, so that no change is missed
-        return _Loaded(self._load(), stamps)
-
-    def _stamps(self) -> list[object]:
-        return [*map(_stamp_of, (self.ca, self.certificate, self.key))]
+    def _loaded(self) -> Reloading:
+        return Reloading(self._load, self.ca, self.certificate, self.key)
 
     def _load(self) -> ssl.SSLContext:
         context, file = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT), f"the CA {self.ca}"

@@ -12,7 +12,7 @@ from itertools import chain
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, NamedTuple
 
-from ..client.login import Login, Trust
+from ..client.login import Login, Reloading, Trust
 from ..proxy._relay import End
 from ..proxy.kinds import Words
 from ..proxy.proxy import Options, Proxy
@@ -43,16 +43,14 @@ class DoorTls:
     def __init__(self, certificate: Path, key: Path | None) -> None:
         """Read the files. Raises InputError."""
         self._certificate, self._key = certificate, key
-        self._plain = self._asking = self._read(None)
-        self._trusted: ssl.SSLContext | None = None  # what `Trust.context` was when `_asking` was made
+        self._by_ca: dict[Path | None, Reloading] = {}
+        self.context(None)
 
     def context(self, trust: Trust | None) -> ssl.SSLContext:
-        """Return the context. With `trust` it asks for a certificate of that CA, as it is now. Raises InputError."""
-        if trust is None:
-            return self._plain
-        if (trusted := trust.context) is not self._trusted:
-            self._asking, self._trusted = self._read(trust.ca), trusted
-        return self._asking
+        """Return the context of the present files. With `trust` it asks for a certificate. Raises InputError."""
+        if (ca := None if trust is None else trust.ca) not in self._by_ca:
+            self._by_ca[ca] = Reloading(partial(self._read, ca), self._certificate, self._key, ca)
+        return self._by_ca[ca].context()
 
     def _read(self, ca: Path | None) -> ssl.SSLContext:
         context = new_context(ssl.PROTOCOL_TLS_SERVER, ssl.CERT_NONE if ca is None else ssl.CERT_OPTIONAL)
