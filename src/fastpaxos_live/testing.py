@@ -260,6 +260,7 @@ class Cell:
         self._with_parent = with_parent
         self._restarts = restarts
         self._processes: dict[int, subprocess.Popen[bytes]] = {}
+        self._proxies: dict[int, subprocess.Popen[bytes]] = {}  # by port
         self._begun: set[int] = set()  # replicas that were started before
         self._joined: set[int] = set()  # those that the configuration lacks
         self._removed: set[int] = set()
@@ -449,6 +450,25 @@ class Cell:
         tls = {} if self.tls_dir is None else {"ssl": True, "ssl_ca_certs": str(self.tls_dir / "ca.crt")}
         return connect(self.ports[i], **{"password": self.password, **tls, **options})
 
+    def start_proxy(self, *options: str) -> int:
+        """Start a `fastpaxos-live proxy` with these options, and return its port once it listens.
+
+        Its clients use no TLS, and log in as at a replica. It ends with the context.
+        """
+        (port,) = free_ports(1)
+        command = [*PROGRAM, "proxy", self.addresses(), "--bind", HOST, "--port", str(port), *options]
+        command += ["--with-parent"] if self._with_parent else []
+        with self._proxy_log(port).open("ab") as log:
+            process = self.launch(command, stdin=subprocess.DEVNULL, stdout=log, stderr=log, env=self._environ)
+        self._proxies[port] = process
+        wait_until(lambda: process.poll() is not None or listens(port), "the proxy")
+        if process.poll() is not None:
+            raise AssertionError(self._proxy_log(port).read_text(encoding="utf-8", errors="replace"))
+        return port
+
+    def _proxy_log(self, port: int) -> Path:
+        return self.directory / f"proxy-{port}.log"
+
     def info(self, i: int) -> dict[str, Any]:
         """Return INFO of replica i."""
         with self.client(i, timeout=2.0) as client:
@@ -517,11 +537,12 @@ class Cell:
     # --- context
 
     def show_logs(self) -> None:
-        """Print the end of each replica's output."""
-        for i in self.ids:
-            if self.log(i).exists():
-                tail = self.log(i).read_bytes()[-LOG_TAIL_BYTES:].decode(errors="replace")
-                print(f"--- r{i}, port {self.ports[i]}\n{tail}", file=self.log_output, flush=True)
+        """Print the end of the output of each replica and proxy."""
+        logs = {f"r{i}, port {self.ports[i]}": self.log(i) for i in self.ids}
+        for title, log in (logs | {f"proxy, port {port}": self._proxy_log(port) for port in self._proxies}).items():
+            if log.exists():
+                tail = log.read_bytes()[-LOG_TAIL_BYTES:].decode(errors="replace")
+                print(f"--- {title}\n{tail}", file=self.log_output, flush=True)
 
     def __enter__(self) -> Self:
         try:
@@ -536,6 +557,9 @@ class Cell:
         return self
 
     def __exit__(self, kind: type[BaseException] | None, error: object, trace: object) -> None:
+        for process in self._proxies.values():
+            process.kill()
+            process.wait()
         self.kill()
         if kind is not None:
             self.show_logs()

@@ -122,7 +122,7 @@ def test_a_lost_secret_is_not_replaced(tmp_path: Path) -> None:
 
 def child_of(tmp_path: Path, program: str) -> Child:
     child = Child(tmp_path / CONFIG, "r1", tmp_path, None)
-    child._command = [sys.executable, "-c", program]
+    child.command = [sys.executable, "-c", program]
     child.start()
     return child
 

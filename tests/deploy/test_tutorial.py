@@ -77,8 +77,8 @@ class Newcomer:
 def test_the_tutorial(tmp_path: Path) -> None:
     require_tool("redis-server")
     require_tool("redis-cli")
-    ports = free_ports(3, (0, PEER_OFFSET, ADMIN_OFFSET))
-    numbers = dict(zip(("7001", "7002", "7003", "6380"), (*ports, *free_ports(1)), strict=True))
+    proxy, *ports = free_ports(4, (0, PEER_OFFSET, ADMIN_OFFSET))
+    numbers = dict(zip(("7000", "7001", "7002", "7003", "6380"), (proxy, *ports, *free_ports(1)), strict=True))
     with ExitStack() as stack:
         newcomer = Newcomer(tmp_path, numbers, stack)
 

@@ -52,7 +52,7 @@ COMMANDS = tuple(name for commands in GROUPS.values() for name in commands)
 FIRST_STEPS = ("up --detach --standalone", "import redis://127.0.0.1:6379", "status", "down", "help backup")
 
 EXAMPLES = {
-    "up": ("", "--detach --standalone", "--cells 3 --port 7101 --data cluster"),
+    "up": ("--proxy", "--detach --standalone", "--cells 3 --port 7101 --data cluster"),
     "down": ("", "--data cluster"),
     "init": (
         "--out cell a=db1 b=db2 c=db3", "--out cell --standalone --tls a=db1 b=db2 c=db3", "--out cell --deploy"),

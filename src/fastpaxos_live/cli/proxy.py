@@ -19,6 +19,7 @@ from ..server.logging import configure_logging
 from ..server.sockets import Binding, local_endpoints
 from ..text import Address, InputError, parse_size
 from .choices import seconds_option
+from .serve import end_with_parent
 
 PORT = 6379
 MEMORY_MIN = 16 << 20
@@ -56,12 +57,15 @@ def proxy(
     metrics: Annotated[
         str | None, typer.Option(metavar="HOST:PORT", help="Serve metrics for Prometheus at this address.")
     ] = None,
+    with_parent: Annotated[bool, typer.Option("--with-parent", help="Exit when the parent process exits.")] = False,
 ) -> None:
     """Look like one Redis to an application, and take its requests through the failovers of a cell without an error.
 
     Run it beside the application. It has no data. Clients log in as themselves; the proxy's own login needs only
     +fpl.proxy|master. SIGTERM lets it answer the requests that have come.
     """
+    if with_parent:
+        end_with_parent()
     if tls_key is not None and tls_cert is None:
         raise InputError("--tls-key needs --tls-cert")
     login, tls = Login.of_environment(), None if tls_cert is None else DoorTls(tls_cert, tls_key)

@@ -20,18 +20,19 @@ from ..config.cell import CellConfig, ConfigError
 from ..config.environment import ignored_by_up
 from ..config.fsync import parse_fsync
 from ..config.layout import LOCAL_DATA, PORT
-from ..host.tolerance import NOTE
+from ..host.tolerance import NOTE, PROBLEM
 from ..ops.cluster.overview import overview
 from ..ops.cluster.survey import Reading
 from ..ops.errors import CommandFailed
-from ..ops.health.findings import Finding
+from ..ops.health.findings import ENDED, Finding, finding_of
 from ..ops.health.report import report
 from ..ops.health.summary import cell_verdict, cluster_verdict
 from ..ops.local import background, supervisor
-from ..ops.local.cell import CLUSTER, CLUSTER_DRAFT, CONFIG, cell_id_text, is_empty, lock_directory, open_cell
+from ..ops.local.cell import CLUSTER, CLUSTER_DRAFT, CONFIG, HOST, cell_id_text, is_empty, lock_directory, open_cell
 from ..ops.local.cluster import open_cells
 from ..ops.local.joining import Joining
-from ..ops.local.ports import check_free
+from ..ops.local.ports import check_free, check_port
+from ..ops.local.proxy import LocalProxy, proxy_port
 from ..ops.local.replicas import Replicas
 from ..ops.local.signals import Signals
 from ..spec.cluster import CELLS_MAX
@@ -69,6 +70,8 @@ def up(
         int | None, typer.Option(min=1, max=CELLS_MAX, help="Run a cluster of this many cells, in DATA/cell-N.")
     ] = None,
     standalone: Annotated[bool, STANDALONE] = False,
+    proxy: Annotated[bool, typer.Option(
+        "--proxy", help="Also run a proxy, which hides failovers, on the port below the first replica's.")] = False,
     witness: Annotated[bool, typer.Option(
         "--witness", help="Make the last replica of a new cell a witness: it votes, but loads no keys.")] = False,
     detach: Annotated[bool, typer.Option(
@@ -85,18 +88,24 @@ def up(
     is_cluster = cells is not None or any(os.path.exists(data / name) for name in (CLUSTER, CLUSTER_DRAFT))
     if is_cluster and standalone:
         raise ConfigError(NOT_BOTH)
+    if is_cluster and proxy:
+        raise ConfigError("a proxy serves only a single cell, so --proxy does not go with a cluster")
     if witness and replicas == 1:
         raise ConfigError("witnesses must be fewer than a majority, so --witness does not go with --replicas 1")
     if is_there := os.path.lexists(data):
         lock_directory(data)
     if not is_there or is_empty(data):
         check_free(port or PORT, (replicas or 3) * (cells or 1))
+        if proxy:
+            check_port((port or PORT) - 1, "choose another --port")
     if not is_there:
         lock_directory(data)
     is_new = not (data / CONFIG).exists()
     configs = open_cells(data, cells, replicas, port, policy, witness) if is_cluster else [
         open_cell(data, replicas, port, policy, standalone, witness)]
     _check_environment(core, configs[0])
+    if proxy:
+        check_port(proxy_port(configs[0]), "omit --proxy")
     on_ready = background.detach(data) if detach else lambda: None
     if on_ready is None:
         option = f" --data {shlex.quote(str(data))}" * (data != LOCAL_DATA)
@@ -105,7 +114,7 @@ def up(
         Supervisor, core=core, restart=not no_restart, signals=Signals(), live=sys.stdout.isatty() and not plain)
     with background.registered(data):
         if not is_cluster:
-            with closing(shown(configs[0], data, is_new=is_new)) as single:
+            with closing(shown(configs[0], data, is_new=is_new, has_proxy=proxy)) as single:
                 return single.run(on_ready)
         joining = Joining(data)
         running = [shown(config, data / f"cell-{n}", is_new=not joining.is_done) for n, config in enumerate(configs, 1)]
@@ -137,9 +146,10 @@ class Supervisor(Replicas):
 
     def __init__(
         self, cell: CellConfig, directory: Path, core: str | None, *, restart: bool, signals: Signals, live: bool,
-        is_new: bool = False,
+        is_new: bool = False, has_proxy: bool = False,
     ) -> None:
         super().__init__(cell, directory, core, restart=restart, signals=signals, is_new=is_new)
+        self.proxy = LocalProxy(self, directory, proxy_port(cell)) if has_proxy else None
         self.console = output()
         self.live = live
         self.printed: set[str] = set()  # the findings printed so far that still hold
@@ -155,6 +165,10 @@ class Supervisor(Replicas):
             self.print_line(f"{replica.name}: peers {replica.peer}, admin {self.page(replica.name)}status")
         if not (reports := supervisor.start([self], lambda reports: self._show(reports[0], None))):
             return
+        if self.proxy is not None:
+            if not self.proxy.begin():
+                return
+            self.print_line(f"proxy: {HOST}:{self.proxy.port}")
         self.print_line(f"page: {self.page(reports[0]['master'])}")
         sentinels = ",".join(str(replica.client) for replica in self.cell.replicas)
         self.print_line(f"sentinels: {sentinels}, for the master {self.cell.sentinel_name}")
@@ -162,6 +176,8 @@ class Supervisor(Replicas):
         on_ready()
         with self.screen() as screen:
             for [result] in supervisor.watch([self]):
+                if self.proxy is not None:
+                    self.proxy.supervise()
                 self._show(result, screen)
 
     def _show(self, result: dict[str, Any], screen: Live | None) -> None:
@@ -169,6 +185,10 @@ class Supervisor(Replicas):
             self.print_changes(result)
             if screen:
                 screen.update(Group("", cell_view(result, self.findings(result), self.rates.of(result))), refresh=True)
+
+    def findings(self, result: dict[str, Any]) -> list[Finding]:
+        ended = [finding_of(ENDED, PROBLEM, self.proxy.problem)] if self.proxy and self.proxy.problem else []
+        return ended + super().findings(result)
 
     def page(self, name: str = "") -> str:
         """Return the URL of a replica's page, by default of the first one."""
@@ -205,6 +225,8 @@ class Supervisor(Replicas):
             self.console.print(Lines(*(Text.assemble(when, line) for line in lines)))
 
     def close(self) -> None:
+        if self.proxy is not None:
+            self.proxy.stop()
         supervisor.stop([self])
 
 

@@ -37,7 +37,11 @@ def instructions(said: dict[str, Any], places: list[Place], out: Path) -> list[s
         lines += ["", f"A client needs only {said['ca_file']}. Keep {out / TLS_DIR / 'ca.key'} off the replicas' "
                   "machines: it issues certificates."]
     clients = ",".join(replica["client"] for replica in said["replicas"])
-    lines += ["", f"Clients that survive a failover take {clients} as Sentinels, for the master {SENTINEL_NAME}."]
+    proxy = shlex.join(["fastpaxos-live", "proxy", clients])
+    login = {"--password-file": said["password_file"], "--tls-dir": said["ca_file"] and out / TLS_DIR}
+    proxy += "".join(f" {option} {shlex.quote(str(path))}" for option, path in login.items() if path)
+    lines += ["", "Run this beside each application, which then connects to localhost:6379 and sees no failover:"]
+    lines += [f"  {proxy}", f"Other clients take these addresses as Sentinels, for the master {SENTINEL_NAME}."]
     if len(full := [replica["client"] for replica in said["replicas"] if not replica["witness"]]) < len(places):
         lines.append(f"A witness serves no keys, so give other clients only {','.join(full)}.")
     return [*lines, "", f"The cell begins once all its replicas run. `{status}` shows it."]

@@ -40,10 +40,11 @@ class Child:
         self.answered = False  # since its last start
         self.problem = ""  # how it ended, one line, until it answers again
         self.restart_at = math.inf  # when to restart it (monotonic)
-        self._command = [sys.executable, "-m", "fastpaxos_live", "serve", "--with-parent", "--no-restart"]
-        self._command += ["--config", str(config), "--name", name]
+        self.command = [sys.executable, "-m", "fastpaxos_live", "serve", "--with-parent", "--no-restart"]
+        self.command += ["--config", str(config), "--name", name]
         if core:
-            self._command += ["--core", core]
+            self.command += ["--core", core]
+        self.environment = local_environment() | {TRUSTS_CLOCK: "1"}
         self._process: subprocess.Popen[bytes] | None = None
         self._log_start = 0  # where the output of the last start begins
         self._refused = False
@@ -59,12 +60,12 @@ class Child:
         with self.log.open("ab") as log:
             self._log_start = log.tell()
             self._process = subprocess.Popen(
-                self._command,
+                self.command,
                 stdin=subprocess.PIPE,  # closes when `up` is gone: see `serve`
                 stdout=log,
                 stderr=subprocess.STDOUT,
                 start_new_session=True,
-                env=local_environment() | {TRUSTS_CLOCK: "1"},
+                env=self.environment,
             )
         self.answered = False
         self.restart_at = math.inf

@@ -12,10 +12,15 @@ from .cell import HOST
 def check_free(first: int, replicas: int) -> None:
     """Raise CommandFailed if another process listens on a port of that many replicas."""
     for port in (first + offset + at for offset in (0, PEER_OFFSET, ADMIN_OFFSET) for at in range(replicas)):
-        try:
-            socket.create_server((HOST, port)).close()
-        except OverflowError:
-            return  # the configuration has the message for that
-        except OSError as error:
-            advice = "stop what runs there, or " * (error.errno == errno.EADDRINUSE) + "choose another --port"
-            raise CommandFailed(f"{HOST}:{port}: {os.strerror(error.errno or 0)}: {advice}") from None
+        check_port(port, "choose another --port")
+
+
+def check_port(port: int, otherwise: str) -> None:
+    """Raise CommandFailed if another process listens on a port, with this advice."""
+    try:
+        socket.create_server((HOST, port)).close()
+    except OverflowError:
+        return  # the configuration has the message for that
+    except OSError as error:
+        advice = "stop what runs there, or " * (error.errno == errno.EADDRINUSE) + otherwise
+        raise CommandFailed(f"{HOST}:{port}: {os.strerror(error.errno or 0)}: {advice}") from None

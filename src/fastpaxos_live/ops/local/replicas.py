@@ -40,7 +40,8 @@ class Replicas:
         self.is_new = is_new  # then it is ready only with the highest level, which its first master proposes
         password = read_password(cell)
         renewable = Password(password, lambda: read_password(cell)) if password else None
-        login = Login(password=password, renewable=renewable) if password or is_new else Login.of_environment()
+        self.takes_variables = not password and not is_new  # for its login
+        login = Login.of_environment() if self.takes_variables else Login(password=password, renewable=renewable)
         trust = Trust.of_replica(cell.tls_dir, cell.replicas[0].name) if cell.tls_dir else None
         self.asker = Asker(ASK_TIMEOUT_S, replace(login, trust=trust))
         self.children = [Child(cell.path, replica.name, directory, core) for replica in cell.replicas]

@@ -29,7 +29,8 @@ from .target import Target, longest_value
 UNFINISHED = "the cell has an unfinished copy, which this would spoil: see --cutover and --abandon"
 LOOKS_DIFFERENT = (
     "the source is a single server, but this cell looks like a cluster, where some applications look for other keys or "
-    'only in database 0. Set [cell] redirect = "standalone", as `up --standalone` and `init --standalone` do')
+    'only in database 0. Set [cell] redirect = "standalone", as `up --standalone` and `init --standalone` do, or give '
+    "them a `proxy`")
 
 
 class Options(NamedTuple):
