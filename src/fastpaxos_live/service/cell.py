@@ -4,6 +4,7 @@ from ..config.cell import CellConfig
 from ..interfaces import ReplicaDriver
 from ..spec.errors import ERR_LEVEL
 from ..spec.levels import LEVEL_MIN
+from .clients import Client
 from .readiness import Readiness
 from .reply import CommandError, NotQueued
 from .request import Request
@@ -30,6 +31,10 @@ class Cell:
     def address_of(self, id: int) -> str:
         """Return where clients reach the member with that id; for one that has gone, this replica's address."""
         return str((self.config.by_id(id) or self.me).client)
+
+    def is_standalone_for(self, client: Client) -> bool:
+        """Return whether a connection must see one Redis, without replicas or a cluster."""
+        return client.is_proxied or self.config.is_standalone
 
     @property
     def level(self) -> int:

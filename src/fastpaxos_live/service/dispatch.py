@@ -8,6 +8,7 @@ from collections.abc import Callable, Iterable
 from functools import partial
 from types import CoroutineType
 
+from ..codec.reply import unknown
 from ..host.runtime import Runtime, Task
 from ..interfaces import TAPPED, ReplicaDriver
 from ..spec.commands import COMMANDS, Command
@@ -115,6 +116,8 @@ class Dispatcher:
         # Raises NoCommand for a request that is not even executed.
         if args[0].upper() in HINTED:
             self._hints.tell(client.address, text(args[0]), hint_of(text(args[0])))
+        if client.is_proxied and args[0].upper() == b"SENTINEL":
+            raise NoCommand(text(unknown(args)))
         command = find(args)
         client.last = command.name
         client.container = command.name.partition("|")[0]
@@ -147,7 +150,7 @@ class Dispatcher:
 
     def _call(self, command: Command, request: Request) -> object:
         # Returns what the handler returns, or a CommandError.
-        if command.group == "cluster" and self._cell.config.is_standalone:
+        if command.group == "cluster" and self._cell.is_standalone_for(request.client):
             return CommandError("ERR This instance has cluster support disabled")
         try:
             handler = self._handlers.get(command.name) or self._handlers.setdefault(command.name, self.handler(command))

@@ -26,16 +26,19 @@ IS_IMMUTABLE = "can't set immutable config"
 _RENAMED = frozenset(OLD_NAMES.values())
 
 
+def cluster_values(is_standalone: bool) -> dict[str, str]:
+    """Return the values of CONFIG GET by which a client may detect a cluster."""
+    return dict.fromkeys(("cluster-enabled", "replica-read-only", "slave-read-only"), text_of(not is_standalone))
+
+
 def _described(config: CellConfig, me: ReplicaConfig) -> dict[str, str]:
     # Returns the values of CONFIG GET that only describe the replica.
-    is_cluster_node = text_of(not config.is_standalone)
     return {
         "bind": me.client.host,
-        "cluster-enabled": is_cluster_node,
+        **cluster_values(config.is_standalone),
         "databases": str(DATABASES_MAX),
         "dir": str(me.data),
         "port": str(me.client.port),
-        "replica-read-only": is_cluster_node,
         "replicaof": "",
         "requirepass": "",
         "slaveof": "",

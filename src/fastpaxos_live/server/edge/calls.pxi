@@ -104,6 +104,8 @@ cdef class UsualCalls:
             return PONG % ((len(args[1]), args[1]) if len(args) > 1 else (0, b""))
         if conn in self.listeners:
             return None
+        if client.is_proxied and name in ("role", "readonly", "config|get"):
+            return None
         if name == "role":
             return self.role()
         if name == "readonly":
@@ -148,7 +150,7 @@ cdef class UsualCalls:
         return 0
 
     cdef bytes hello(self, client, list args):
-        cdef bint is_standalone = self.cell.config.is_standalone
+        cdef bint is_standalone = client.is_proxied or self.cell.config.is_standalone
         cdef Py_ssize_t at = 2
         cdef tuple logins = None
         if len(args) > 1 and args[1] not in (b"2", b"3"):

@@ -27,7 +27,7 @@ from ..cell import Cell
 from ..rate_limit import LogLimit
 from ..reply import OK, CommandError
 from ..request import Request
-from ..settings import Settings
+from ..settings import Settings, cluster_values
 from ..trials import SECONDS_MAX, Trials, remove_from_trial
 from ..users.access import Access
 from ..users.book import BadRule, Book
@@ -71,6 +71,8 @@ class ConfigCommands:
         if not _FROM_LOG.isdisjoint(spelled):
             await self._cell.catch_up(request)
             self._follow()
+        if request.client.is_proxied:
+            values = {**values, **cluster_values(is_standalone=True)}
         return {word: values[name] for name, word in spelled.items()}
 
     def value_now(self, word: bytes) -> str | None:

@@ -94,7 +94,7 @@ class ConnectionCommands:
         client.resp = resp
         client.name = name
         self._clients.update_core(client)
-        is_standalone = self._cell.config.is_standalone
+        is_standalone = self._cell.is_standalone_for(client)
         is_master = is_standalone or self._replica.status()["role"] == "master"
         return greeting(resp, client.id, is_standalone, is_master, self._settings["redis-version"])
 
@@ -107,7 +107,7 @@ class ConnectionCommands:
             raise CommandError(NO_AUTH)
         state = self._agent.applied.state()
         hints = ["cluster"] if (state.map.cells if state else config.cluster) else []
-        if config.is_standalone:
+        if self._cell.is_standalone_for(client):
             hints += ["-readwrite", "-cluster|nodes"]
         for words in () if grant.is_free else HINTED:
             if (command := command_of(words)) and denial_of(grant, [demand_of(command, words)]):

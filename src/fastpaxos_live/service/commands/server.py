@@ -41,7 +41,9 @@ class ServerCommands:
     async def info(self, request: Request) -> object:
         self._access.collect_denials()
         await self._cell.catch_up(request)
-        return Verbatim(info_text(self._viewer.view(), [text(section.lower()) for section in request.args[1:]]))
+        view = self._viewer.view()
+        view.is_alone = self._cell.is_standalone_for(request.client)
+        return Verbatim(info_text(view, [text(section.lower()) for section in request.args[1:]]))
 
     def config_resetstat(self, request: Request) -> object:
         self._counters.reset(self._viewer.read_counts())
@@ -62,7 +64,7 @@ class ServerCommands:
         me = self._cell.me
         status = self._replica.status()
         offset = status["instance_applied"]
-        if config.is_standalone and not me.witness:
+        if self._cell.is_standalone_for(request.client) and not me.witness:
             return ["master", offset, []]
         if status["role"] == "master":
             followers = [

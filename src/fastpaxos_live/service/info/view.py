@@ -112,6 +112,7 @@ class View:
     transfer: Progress | None = None  # while this replica needs a peer's snapshot
     readers: Readers | None = None
     founds_second_cell: bool = False  # as in `host/founding.py`
+    is_alone: bool = False  # it is for a client that would connect to each replica that INFO names
 
     @cached_property
     def slots(self) -> defaultdict[int, Slots]:
@@ -140,6 +141,11 @@ class View:
     def io_threads(self) -> IoThreads:
         """The state of the I/O threads."""
         return self.system.io_threads()
+
+    @property
+    def is_standalone(self) -> bool:
+        """Whether the replica calls itself a single Redis."""
+        return self.is_alone or self.cell.is_standalone
 
     @property
     def is_master(self) -> bool:

@@ -47,7 +47,7 @@ def _move(view: View) -> str | None:
 
 cluster_section = Section(
     "Cluster",
-    Field("cluster_enabled", lambda v: int(not v.cell.is_standalone), AS_IN_REDIS),
+    Field("cluster_enabled", lambda v: int(not v.is_standalone), AS_IN_REDIS),
     Field(
         "cluster_awaited",
         lambda v: int(v.cluster is None) if v.needs_map else None,

@@ -19,8 +19,12 @@ def _of_transfer(name: str, value: Callable[[Progress], object]) -> Field:
     return Field(f"master_sync_{name}", lambda v: v.transfer and value(v.transfer), said)
 
 
+def _is_slave(view: View) -> bool:
+    return not view.is_master and (view.me.witness or not view.is_standalone)
+
+
 def _followers(view: View) -> list[ReplicaConfig]:
-    active = view.status["heard"] if view.is_master else []
+    active = view.status["heard"] if view.is_master and not view.is_alone else []
     return [other for other in view.cell.full_replicas if other.id in active and other.id != view.me.id]
 
 
@@ -39,16 +43,20 @@ replication_section = Section(
     "Replication",
     Field(
         "role",
-        lambda v: "master" if v.is_master or v.cell.is_standalone and not v.me.witness else "slave",
-        "`master` or `slave`; `master` at each full replica if `redis_mode` is `standalone`.",
+        lambda v: "slave" if _is_slave(v) else "master",
+        "`master` or `slave`. If `redis_mode` is `standalone`, each full replica is a `master`, and names no other.",
     ),
     *_of_follower(
         Field(
             "master_host",
-            lambda v: v.named_master.client.host,
+            lambda v: v.named_master.client.host if _is_slave(v) or not v.is_alone else None,
             "The master's host. While none is known, that of the last master, or else this replica's own.",
         ),
-        Field("master_port", lambda v: v.named_master.client.port, "The port at that host."),
+        Field(
+            "master_port",
+            lambda v: v.named_master.client.port if _is_slave(v) or not v.is_alone else None,
+            "The port at that host.",
+        ),
         Field(
             "master_link_status",
             lambda v: "up" if v.master else "down",

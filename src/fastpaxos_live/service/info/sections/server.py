@@ -12,7 +12,7 @@ def _cpu(name: str, attribute: str) -> Field:
 
 
 def _mode(view: View) -> str:
-    return "standalone" if view.cell.is_standalone else "cluster"
+    return "standalone" if view.is_standalone else "cluster"
 
 
 def _instance(view: View) -> dict[tuple[str, ...], float]:
