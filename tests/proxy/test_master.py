@@ -47,6 +47,7 @@ class End:
 class Search:
     def __init__(self, replicas, *given):
         bed, self.replicas, self.ends = Bed(None, SimpleNamespace(directory=None)), replicas, {}
+        self.bed = bed
         self.advance, self.master = bed.advance, Master(bed.runtime, self._dial, given, list, lambda: None)
 
     def _dial(self, address, on_change):
@@ -84,6 +85,20 @@ def test_a_tunnel_stands_for_its_member_although_a_connection_breaks():
     search.ends[C].is_cut = True
     search.advance(LONG_S)
     assert (search.master.address, search.master.moves) == (C, 0)
+
+
+def test_a_stall_of_the_proxy_is_no_silence_of_a_replica():
+    search = Search({A: (replica := Replica("a", 1))}, A)
+    search.advance(ASK_S / 2)
+    end, replica.hangs = search.ends[A], True
+    search.advance(ASK_S)  # a question is under way, and the proxy's timers will run before it reads the answer
+    search.bed.paused_until = search.bed.now + int(LONG_S * 1e6)
+    search.advance(LONG_S + HURRY_S)
+    end.replies.append(replica.answer())
+    replica.hangs = False
+    end.on_change()
+    search.advance(LONG_S)
+    assert search.ends[A] is end  # with its last connection, a replica may drop the messages for subscribers
 
 
 @pytest.mark.parametrize("given", [(A, B, C), (C, B, A)])

@@ -78,3 +78,15 @@ def test_the_channels_of_a_sentinel_give_no_published_message(cell: Talking) -> 
     cell.ask("at master", "PUBLISH +switch-master secret")
     heard = resumed(cell, cell.follower, position, "SUBSCRIBE +switch-master")
     assert b"secret" not in heard and heard.endswith(b"+OK\r\n") and b"-NOPERM" not in heard
+
+
+def test_a_subscriber_that_leaves_a_silent_master_counts_once_and_its_neighbour_stays_counted(cell: Talking) -> None:
+    position, old = position_after(cell, "&c"), cell.serving
+    for name in "master", "at master":
+        cell.ask(name, "SUBSCRIBE c")
+    cell.down.add(old)
+    new = cell.master()
+    assert b"NOMESSAGES" not in resumed(cell, new, position, "SUBSCRIBE c")
+    assert cell.ask("at follower", "PUBLISH c m") == b":2\r\n"
+    cell.down.clear()  # it still has both
+    cell.until(lambda: cell.hub(new).audience.totals[0] == {b"c": 3})

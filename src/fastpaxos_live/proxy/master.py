@@ -96,18 +96,20 @@ class Master:
         requests, has_answered = self._login(), False
         while True:
             end.write(b"".join(encode(*words) for words in [*requests, [b"FPL.PROXY", b"MASTER"]]))
-            replies, has_news, until = list[bytes](), False, self._runtime.now() + SILENT_S
+            replies, has_news, left_s = list[bytes](), False, SILENT_S
             while len(replies) <= len(requests):
                 if (value := end.take()) == MASTER_PUSH:
                     has_news = True
                 elif value is not None:
                     replies.append(value)
-                elif end.has_ended or self._runtime.now() >= until:
+                elif end.has_ended or left_s <= 0:
                     self.problems[address] = end.reason or "it does not answer"
                     return has_answered
                 else:
                     changed.clear()
-                    await changed.wait(until - self._runtime.now())
+                    began = self._runtime.now()
+                    await changed.wait(ASK_S)
+                    left_s -= min(ASK_S, self._runtime.now() - began)  # the rest was a stall of the proxy itself
             if not self._take(address, replies):
                 return has_answered
             has_answered = True

@@ -13,7 +13,7 @@ heartbeat after each commit, which would otherwise wait for the next one.
 """
 
 from collections import deque
-from collections.abc import Callable
+from collections.abc import Callable, Iterable
 from dataclasses import dataclass, field
 from itertools import islice
 from typing import Annotated
@@ -221,6 +221,15 @@ class Audience:
         """Drop the numbers of a peer. A broken link is no reason: its subscribers may still be there."""
         if (heard := self._heard.pop(peer, None)) is not None:
             self._subtract(heard.counts)
+
+    def take_over(self, names: Iterable[Name]) -> None:
+        """At the master, take the subscriptions of a client that has moved here off the numbers of a silent peer."""
+        status = self._driver.replica.status()
+        silent = [heard for peer, heard in self._heard.items() if status["serving"] and peer not in status["heard"]]
+        for name in islice(names, STEP_NAMES) if silent else ():
+            if heard := next((one for one in silent if name in one.counts), None):
+                self._set(heard.counts, name, heard.counts[name] - 1)
+                heard.id = -1  # this is a guess, so the peer's next part leads to a new report
 
     def _subtract(self, counts: dict[Name, int]) -> None:
         for name in [*islice(counts, STEP_NAMES)]:

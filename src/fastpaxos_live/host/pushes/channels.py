@@ -159,6 +159,10 @@ class Channels:
                     self._remove(listener, kind, name)
             self._changed(listener, None)
 
+    def take_over(self, listener: Listener) -> None:
+        """Count a subscriber only here, since it resumes what it had at another replica, which may hang."""
+        self._audience.take_over((kind, name) for kind in KINDS for name in listener.names[kind])
+
     def keep_shards(self, stays: Callable[[bytes], bool]) -> None:
         """End the subscriptions of all other shard channels, and tell their connections, as Redis does after a move."""
         changed: dict[Listener, None] = {}

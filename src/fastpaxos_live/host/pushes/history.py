@@ -156,6 +156,7 @@ class History:
 
         `may_hear` returns whether a table of users allows all these subscriptions.
         """
+        self._channels.take_over(listener)
         self._channels.under_way.append(self._replaying(listener, may_hear, then))
 
     def _replaying(
