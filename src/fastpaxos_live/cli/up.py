@@ -47,8 +47,7 @@ from .serve import choose_core
 
 def up(
     replicas: Annotated[
-        int | None, typer.Option(min=1, max=9, help="Number of replicas. Default for a new cell: 3.")
-    ] = None,
+        int | None, typer.Option(min=1, max=9, help="Number of replicas. Default for a new cell: 3.")] = None,
     port: Annotated[
         int | None,
         typer.Option(
@@ -63,9 +62,7 @@ def up(
     ] = None,
     core: Annotated[Core | None, typer.Option(help="The core that the replicas run.")] = None,
     plain: Annotated[bool, typer.Option("--plain", help="Print only what changes, without the live table.")] = False,
-    no_restart: Annotated[
-        bool, typer.Option("--no-restart", help="Don't restart a replica that dies.")
-    ] = False,
+    no_restart: Annotated[bool, typer.Option("--no-restart", help="Don't restart a replica that dies.")] = False,
     cells: Annotated[
         int | None, typer.Option(min=1, max=CELLS_MAX, help="Run a cluster of this many cells, in DATA/cell-N.")
     ] = None,
@@ -86,18 +83,11 @@ def up(
     """
     policy = parse_fsync(fsync) if fsync is not None else None
     is_cluster = cells is not None or any(os.path.exists(data / name) for name in (CLUSTER, CLUSTER_DRAFT))
-    if is_cluster and standalone:
-        raise ConfigError(NOT_BOTH)
-    if is_cluster and proxy:
-        raise ConfigError("a proxy serves only a single cell, so --proxy does not go with a cluster")
-    if witness and replicas == 1:
-        raise ConfigError("witnesses must be fewer than a majority, so --witness does not go with --replicas 1")
+    _check_options(replicas, is_cluster=is_cluster, standalone=standalone, proxy=proxy, witness=witness)
     if is_there := os.path.lexists(data):
         lock_directory(data)
     if not is_there or is_empty(data):
-        check_free(port or PORT, (replicas or 3) * (cells or 1))
-        if proxy:
-            check_port((port or PORT) - 1, "choose another --port")
+        check_free(port or PORT, (replicas or 3) * (cells or 1), has_proxy=proxy)
     if not is_there:
         lock_directory(data)
     is_new = not (data / CONFIG).exists()
@@ -123,6 +113,15 @@ def up(
         finally:
             joining.close()
             supervisor.stop(running)
+
+
+def _check_options(replicas: int | None, *, is_cluster: bool, standalone: bool, proxy: bool, witness: bool) -> None:
+    if is_cluster and standalone:
+        raise ConfigError(NOT_BOTH)
+    if is_cluster and proxy:
+        raise ConfigError("a proxy serves only a single cell, so --proxy does not go with a cluster")
+    if witness and replicas == 1:
+        raise ConfigError("witnesses must be fewer than a majority, so --witness does not go with --replicas 1")
 
 
 def _check_environment(core: Core | None, cell: CellConfig) -> None:

@@ -9,8 +9,10 @@ from ..errors import CommandFailed
 from .cell import HOST
 
 
-def check_free(first: int, replicas: int) -> None:
-    """Raise CommandFailed if another process listens on a port of that many replicas."""
+def check_free(first: int, replicas: int, *, has_proxy: bool = False) -> None:
+    """Raise CommandFailed if another process listens on a port of that many replicas, or of their proxy."""
+    if has_proxy:
+        check_port(first - 1, "choose another --port")
     for port in (first + offset + at for offset in (0, PEER_OFFSET, ADMIN_OFFSET) for at in range(replicas)):
         check_port(port, "choose another --port")
 
