@@ -22,6 +22,8 @@ WITNESS = "this replica is a witness"
 NO_MEMBER = "no member has this address"
 NO_ROUTE = "can't connect there, either"
 """FPL.TUNNEL has failed for a member that may be down"""
+BEHIND = "has not reached that position"
+"""FPL.PROXY RESUME may succeed at this replica later"""
 
 # --- sessions
 WITHOUT_SESSION = (

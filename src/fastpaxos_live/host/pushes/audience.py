@@ -9,7 +9,8 @@ has any subscription; this function must not call the core. A transaction can't 
 of work for each turn, and leaves out the patterns beyond it.
 
 A report also says whether the replica makes pushes of its changes. If any follower does, an idle master sends a
-heartbeat after each commit, which would otherwise wait for the next one.
+heartbeat after each commit, which would otherwise wait for the next one. And it says whether a connection gets parcels,
+for which all replicas keep a history.
 """
 
 from collections import deque
@@ -28,6 +29,7 @@ from .patterns import Patterns
 
 CHANNEL, PATTERN, SHARD = KINDS = range(3)  # of subscriptions
 CHANGES = 3  # a further kind, with an empty name: 1 for a replica that makes pushes of its changes
+PARCELS = b"parcels"  # another name of that kind: 1 for a replica with connections that may resume elsewhere
 PART, TAKEN, AGAIN = range(3)  # of frames
 
 NAME_BYTES_MAX = 64 << 10  # of a channel with subscribers

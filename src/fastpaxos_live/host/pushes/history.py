@@ -1,4 +1,4 @@
-"""The last messages of the cell, from which the subscribers of a proxy resume after a move.
+"""The last messages of the cell, from which the subscribers of a proxy or of `Client` resume after a move.
 
 Such a connection gets its pushes in *parcels*: a push of a position, and of a string with the pushes before it. At
 another replica it names its last position, subscribes, and gets what came after that, unless its user lacked the right
@@ -22,6 +22,7 @@ from .outlets import Listener, Outlets
 
 ITEM_BYTES = 200  # counted for each message and mark, besides its text
 REFRESH_S = 0.25  # between two positions for a subscriber without messages, whose last one would leave the history
+LINGER_S = 300.0  # for which the history outlasts the last parcels in the cell: their reader may be busy
 MASTER_PUSH = b">1\r\n+master\r\n"
 _TEST_WORK = 512  # of a message that a subscriber may have missed, and again for each of its patterns
 
@@ -46,7 +47,7 @@ def _size(item: Mark | Message) -> int:
 
 
 class History:
-    """A replica keeps it while a proxy is connected."""
+    """A replica keeps it while a proxy is connected, or a connection at any replica gets parcels."""
 
     def __init__(self, driver: Driver, outlets: Outlets, channels: Channels, tell_core: Callable[[], None]) -> None:
         self._driver, self._outlets, self._channels, self._tell_core = driver, outlets, channels, tell_core
@@ -56,7 +57,34 @@ class History:
         self._users = Users(b"", LOGIN_ANONYMOUS)
         self._uncounted_bytes = 0  # of that table, until a message keeps it
         self._told: bytes | None = b""  # the last position that all have got
-        self._is_refreshing = False
+        self._is_refreshing = self._is_lingering = False
+        self._cell = Listener(0, is_gone=True, withheld=bytearray())  # the keeper for the parcels of all replicas
+        self._unwanted_at: float | None = 0.0  # when the last of these ended; None: there are some
+
+    def has_parcels(self) -> bool:
+        """Return whether a connection of this replica gets parcels."""
+        return any(one.withheld is not None and one is not self._cell for one in self.keepers)
+
+    def follow_cell(self, has_parcels: bool) -> None:
+        """Take whether a connection of any replica gets parcels, and so may come here to resume."""
+        if has_parcels:
+            self._unwanted_at = None
+            self.keep_for(self._cell)
+        elif self._unwanted_at is None:
+            self._unwanted_at = self._driver.now()
+            if not self._is_lingering:
+                self._linger()
+
+    def _linger(self) -> None:
+        self._is_lingering = False
+        if self._unwanted_at is None:
+            return
+        if (left_s := self._unwanted_at + LINGER_S - self._driver.now()) > 0:
+            self._is_lingering = True
+            self._driver.call_later(left_s, self._linger)
+        else:
+            self.forget(self._cell)
+            self._cell.withheld = bytearray()
 
     def keep_for(self, listener: Listener) -> None:
         """Keep the history for as long as this connection lasts."""
@@ -132,6 +160,11 @@ class History:
         """Return whether the history has all messages after this position, and knows where they begin."""
         return len(position) == _POSITION.size and self._after(position) is not None
 
+    def is_behind(self, position: bytes) -> bool:
+        """Return whether the history ends before this position."""
+        last = next((item for item in reversed(self._items) if isinstance(item, Mark)), None)
+        return len(position) == _POSITION.size and last is not None and last[:3] < _POSITION.unpack(position)
+
     def _after(self, position: bytes) -> list[Mark | Message] | None:
         epoch, serial, logged = _POSITION.unpack(position)
 
@@ -148,7 +181,10 @@ class History:
     def begin(self, listener: Listener, resumes_at: bytes = b"") -> None:
         """Let a connection get parcels. With a position it gets nothing until `resume`."""
         self.keep_for(listener)
+        is_new = listener.withheld is None
         listener.withheld, listener.resumes_at = listener.withheld or bytearray(), resumes_at
+        if is_new:
+            self._tell_core()
         self._outlets.tell_position(listener)
 
     def resume(self, listener: Listener, may_hear: Callable[[Users], bool], then: Callable[[bool], None]) -> None:

@@ -28,7 +28,7 @@ from ...interfaces import Notice
 from ...spec import pushes as spec
 from ...spec.events import EVENT_LOST, EVENT_NEW
 from ...spec.operations import PUBLISH_SHARD
-from .audience import BEHIND_WORK, CHANGES, CHANNEL, RECEIVER_WORK, SHARD, STEP_NAMES, Audience
+from .audience import BEHIND_WORK, CHANGES, CHANNEL, PARCELS, RECEIVER_WORK, SHARD, STEP_NAMES, Audience
 from .channels import SENTINEL_CHANNELS, Channels
 from .driver import Driver
 from .history import History
@@ -110,6 +110,10 @@ class Hub:
         if listens != ((CHANGES, b"") in audience.own):
             audience.change((CHANGES, b""), 1 if listens else -1)
             audience.report()
+        if (has_parcels := self.history.has_parcels()) != ((CHANGES, PARCELS) in audience.own):
+            audience.change((CHANGES, PARCELS), 1 if has_parcels else -1)
+            audience.report()
+        self.history.follow_cell(PARCELS in audience.totals[CHANGES] and not replica.is_witness())
         replica.set_audience((self.compiled or audience).count if any(audience.totals[:CHANGES]) else None, is_here)
         replica.listen_to_changes(listens)
         replica.announce_commits(audience.totals[CHANGES].get(b"", 0) > listens)

@@ -1,8 +1,9 @@
-"""FPL.PROXY: what `fastpaxos-live proxy` asks of a replica (docs/internals/proxy.md)."""
+"""FPL.PROXY: what `fastpaxos-live proxy` and the subscribers of `Client` ask of a replica (docs/internals/proxy.md)."""
 
 from ...codec.reply import OK
 from ...host.context import Context
 from ...host.pushes.hub import Hub
+from ...spec import phrases
 from ..cell import Cell
 from ..reply import LATER, CommandError, Encoded
 from ..request import Request
@@ -11,6 +12,7 @@ from ..users.access import Access
 from .pubsub import may_subscribe
 
 _GAP = "NOMESSAGES this replica does not have all messages after that position"
+_BEHIND = f"NOMESSAGES this replica {phrases.BEHIND} yet"
 
 
 class ProxyCommands:
@@ -44,7 +46,7 @@ class ProxyCommands:
         if position:
             self._hub.poll()
             if not history.has(position):
-                raise CommandError(_GAP)
+                raise CommandError(_BEHIND if history.is_behind(position) else _GAP)
         if position or not listener.resumes_at:
             history.begin(listener, position)
             return Encoded(OK)
