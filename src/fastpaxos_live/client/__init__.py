@@ -18,7 +18,8 @@ replica begins to answer it.
 A blocking command such as `blpop` waits for as long as it is told to, whatever `socket_timeout` is, and gets its
 element exactly once. It asks again every ten seconds, so that it notices a replica that has fallen silent.
 
-`watch` returns every change of the matching keys, in order, whichever replicas die meanwhile.
+`watch` returns every change of the matching keys, in order, whichever replicas die meanwhile. `pubsub` does that
+for messages, or else raises MessagesLost.
 
 In a cluster each request goes to the cell of its slot, with a session of that cell. So all keys of a request or a
 transaction must be in one slot. Commands about all keys, such as `scan`, and `watch` cover all cells.
@@ -51,6 +52,8 @@ from .replicas import Replicas, Use
 from .requests import code_of as code_of
 from .routing import Args, Steps
 from .seed import Seed
+from .subscribers import AsyncPubSub, PubSub
+from .subscribers import MessagesLost as MessagesLost
 
 
 class Following(QuickCommands):
@@ -115,8 +118,9 @@ class Following(QuickCommands):
         return type(self)(*given, **options)
 
     def pubsub(self, **options: Any) -> Any:
-        """Return redis-py's subscriber. If its replica dies, it subscribes at another one."""
-        return self.replicas.of_subscribers(self._seed.given, self._seed.retry_s).pubsub(**options)
+        """Return a subscriber. If its replica dies, it resumes at another one, or else a read raises MessagesLost."""
+        kind = PubSub if isinstance(self, redis.Redis) else AsyncPubSub
+        return kind(self.replicas, self._seed.given, self._seed.retry_s, **options)
 
     def _places_of(self, user: object, kind: type) -> Any:
         # Returns the semaphore for requests under way. One without a connection would only hold a session. The user is

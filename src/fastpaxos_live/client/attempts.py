@@ -30,6 +30,11 @@ class Attempt:
         return self.replica.execute_command(*self.args, **self.options)
 
 
+def called(function: Any, *args: Any, **options: Any) -> Attempt:
+    """Return the attempt that calls this function."""
+    return Attempt(None, (), {"call": lambda _: function(*args, **options)}, 0.0)
+
+
 def run(steps: Steps[Any], failure: list[redis.RedisError] | None = None) -> Any:
     """Make the attempts that a generator yields, give it their replies and errors, and return its result.
 

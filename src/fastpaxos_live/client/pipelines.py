@@ -13,7 +13,7 @@ from ..request_kinds import bytes_of, is_write, wait_of
 from ..spec import phrases
 from ..spec.limits import REQUEST_KEYS_MAX
 from ..spec.operations import PARTS_MAX
-from .attempts import Attempt
+from .attempts import called
 from .commands import QuickCommands
 from .connections import COMMAND_NAME, OF_STATE, exchange, if_interrupted
 from .plans import MULTIOP, PLANS, Plan, plan_of_multiop
@@ -68,10 +68,6 @@ def _parse_each(commands: list[Args], replica: Any) -> Any:
     return probes.execute(raise_on_error=False)
 
 
-def _called(function: Any, *args: Any, **options: Any) -> Attempt:
-    return Attempt(None, (), {"call": lambda _: function(*args, **options)}, 0.0)
-
-
 class _Pipelining(QuickCommands):
     """What both pipelines do. The generators yield attempts."""
 
@@ -111,7 +107,7 @@ class _Pipelining(QuickCommands):
         if not self.watching:
             return (yield from self._seed.asked(args, {"call": self._calling(self._watch, args)}))
         with if_interrupted(self._state.doubt) if full_name(words) in OF_STATE else nullcontext():
-            reply = yield _called(self._plain.immediate_execute_command, self, *args, **options)
+            reply = yield called(self._plain.immediate_execute_command, self, *args, **options)
             self._state.note([words])
         return reply
 
@@ -121,25 +117,25 @@ class _Pipelining(QuickCommands):
     def _move(self, pool: Any) -> Steps[None]:
         # Gives back the connection of an earlier attempt, and takes one of this pool.
         queued = self.command_stack, self.scripts
-        yield _called(self.reset)
+        yield called(self.reset)
         self.connection_pool, (self.command_stack, self.scripts) = pool, queued
         with if_interrupted(pool.forget_loans):
-            self.connection = yield _called(pool.get_connection, *COMMAND_NAME)
+            self.connection = yield called(pool.get_connection, *COMMAND_NAME)
 
     def _watch(self, pool: Any, args: Args) -> Steps[Any]:
         yield from self._move(pool)
-        return (yield _called(self._plain.immediate_execute_command, self, *args))
+        return (yield called(self._plain.immediate_execute_command, self, *args))
 
     def _let_go(self) -> Steps[None]:
         # redis-py would send UNWATCH outside an exchange. The pool closes a connection that owes a reply.
         pool, connection = self.connection_pool, self.connection
         if self.watching:
             with suppress(redis.ConnectionError, redis.TimeoutError), exchange(connection):
-                yield _called(connection.send_command, "UNWATCH")
-                yield _called(connection.read_response)
+                yield called(connection.send_command, "UNWATCH")
+                yield called(connection.read_response)
         with if_interrupted(pool.forget_loans):
             self.watching, self.connection = False, None
-            yield _called(pool.release, connection)
+            yield called(pool.release, connection)
 
     def _planned(self, stack: Stack) -> tuple[Args, Plan | None]:
         # Returns the MultiOp that `_executed` would send first, with a plan if it is a plain request.
@@ -267,7 +263,7 @@ class _Pipelining(QuickCommands):
     def _as_plain(self, pool: Any, stack: Stack, is_atomic: bool, trusts_errors: bool) -> Steps[list[Any]]:
         yield from self._move(pool)
         self.command_stack, self.explicit_transaction = stack, is_atomic
-        results: list[Any] = yield _called(self._plain.execute, self, False)
+        results: list[Any] = yield called(self._plain.execute, self, False)
         if trusts_errors and all(isinstance(one, redis.RedisError) and code_of(one) in NOT_DONE for one in results):
             raise results[0]
         for one in results:  # a witness also answers some commands, such as PING
@@ -282,14 +278,14 @@ class _Pipelining(QuickCommands):
             raise redis.RedisError(refusal)
         settles = False
         with suppress(redis.ResponseError):
-            settles = yield _called(self._plain.immediate_execute_command, self, "HELLO FPL EXEC")
+            settles = yield called(self._plain.immediate_execute_command, self, "HELLO FPL EXEC")
         if settles and is_atomic and all(_is_about_data(split(args)) for args in sent(stack)):
             replies = yield from self._seed.transacted(partial(self._transaction, stack), self._seed.deadline())
             if replies is None:
                 raise redis.WatchError("Watched variable changed.")
             return _unparsed(stack, replies)
         try:
-            results: list[Any] = yield _called(self._plain.execute, self, False)
+            results: list[Any] = yield called(self._plain.execute, self, False)
         except redis.WatchError as error:
             if isinstance(error.__context__, redis.ConnectionError | redis.TimeoutError) and "occurred" in str(error):
                 raise error.__context__ from None
@@ -306,15 +302,15 @@ class _Pipelining(QuickCommands):
         packed = connection.pack_commands([*commands, last])
         with exchange(connection):
             self.watching = False
-            yield _called(connection.send_packed_command, packed, check_health=False)
+            yield called(connection.send_packed_command, packed, check_health=False)
             for number, args in enumerate(commands):
                 try:
-                    yield _called(connection.read_response)
+                    yield called(connection.read_response)
                 except redis.ResponseError as error:
                     self.annotate_exception(error, number, args)
                     refusal = refusal or error
             try:
-                return (yield _called(connection.read_response))
+                return (yield called(connection.read_response))
             except redis.exceptions.ExecAbortError as error:
                 raise refusal or error from None
 

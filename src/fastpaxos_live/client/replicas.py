@@ -13,7 +13,6 @@ from .connections import READWRITE, AsyncPool, Pool, State
 from .lines import Packer
 from .options import OF_POOL, UNIX, login_for, settings
 from .replica import AsyncReplica, Replica, has_short_way
-from .subscribers import roaming, roaming_async, subscriber_options
 
 # Without the option `socket_timeout`, a request that is not simply repeated gets this much more time. That makes the
 # 5 s of redis-py.
@@ -27,10 +26,6 @@ class Use(IntEnum):
     FORWARDED = auto()  # it forwards requests
     PLAIN = auto()  # so it does here, for redis-py's own pipelines and whoever takes the client's pool
     SUBSCRIBED = auto()
-
-
-# The end of a connection's greeting. With the first a follower answers MOVED, and a witness refuses the second.
-_LAST_WORDS = {Use.REDIRECTED: READWRITE, Use.SUBSCRIBED: ("HELLO", "FPL", "DATA")}
 
 
 class Replicas:
@@ -47,22 +42,14 @@ class Replicas:
 
     def of(self, address: str, use: Use = Use.REDIRECTED) -> Any:
         """Return the client of a replica."""
-        return self.made.get((address, use)) or self.made.setdefault((address, use), self._make(address, use, {}))
+        return self.made.get((address, use)) or self.made.setdefault((address, use), self._make(address, use))
 
-    def of_subscribers(self, addresses: tuple[str, ...], retry_s: float) -> Any:
-        """Return the client for `pubsub`, which connects to any of these addresses."""
-        if (key := (addresses[0], Use.SUBSCRIBED)) not in self.made:
-            addresses = tuple(one for one in addresses if not one.startswith(UNIX)) or addresses
-            replica = self._make(addresses[0], key[1], subscriber_options(self.options, retry_s, self._is_async))
-            if not addresses[0].startswith(UNIX):
-                pool, subclass = replica.connection_pool, roaming_async if self._is_async else roaming
-                pool.connection_class = subclass(pool.connection_class, [*map(parse_address, addresses)])
-            self.made.setdefault(key, replica)
-        return self.made[key]
-
-    def _make(self, address: str, use: Use, options: dict[str, Any]) -> Any:
+    def _make(self, address: str, use: Use) -> Any:
         connect = self.state.connect_async if self._is_async else self.state.connect
-        options = self.options | options | {"redis_connect_func": partial(connect, last=_LAST_WORDS.get(use, ()))}
+        last = READWRITE if use is Use.REDIRECTED else ()  # after it, a follower answers MOVED
+        options = self.options | {"redis_connect_func": partial(connect, last=last)}
+        if use is Use.SUBSCRIBED:  # a channel may be silent for any time, and a cache would wrap the connection
+            options = {"socket_keepalive": True} | {name: one for name, one in options.items() if "cache" not in name}
         is_unix = address.startswith(UNIX)
         options |= {"unix_socket_path": address.removeprefix(UNIX)} if is_unix else parse_address(address)._asdict()
         if use is Use.PLAIN and self.slow_s:
