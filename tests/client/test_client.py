@@ -39,7 +39,7 @@ class Replicas:
         client.replicas._make = connect or self.connect
         return client
 
-    def connect(self, address: str, use: Use, _: Any) -> Any:
+    def connect(self, address: str, use: Use) -> Any:
         port = int(address.rpartition(":")[2])
 
         def execute_command(*args: Any, **_: Any) -> Any:
