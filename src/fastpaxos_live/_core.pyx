@@ -460,7 +460,8 @@ cdef class Replica(LogInterface):
             "used": used,
             "peak": u64_max(replica.memory_peak, used),
             "store": replica.dbs.shared.memory,
-            "entries": replica.dbs.shared.memory - db_tables_memory(&replica.dbs),
+            "sessions": replica.dbs.of[SESSIONS_AT].memory,
+            "entries": db_all_memory(&replica.dbs) - db_tables_memory(&replica.dbs),
             "stored": db_stored(&replica.dbs),
             "log": log_memory(&replica.log),
             "clients": replica.clients_bytes,
@@ -470,7 +471,7 @@ cdef class Replica(LogInterface):
         }
 
     def weighed(self):
-        return self.state.dbs.shared.memory, db_all_weighed(&self.state.dbs)
+        return db_all_memory(&self.state.dbs), db_all_weighed(&self.state.dbs)
 
     def counts(self) -> dict:
         cdef ReplicaState *replica = &self.state

@@ -5,7 +5,7 @@ from fastpaxos_live.reference.replica import replies
 from fastpaxos_live.scripts import runner
 from fastpaxos_live.server import main
 from fastpaxos_live.server.tls.clients import NEEDS_TLS
-from fastpaxos_live.service.commands import tunnel
+from fastpaxos_live.service.commands import proxy, tunnel
 from fastpaxos_live.service.users.access import WRONG_PASSWORD
 from fastpaxos_live.spec import errors, phrases
 
@@ -17,7 +17,7 @@ TOO_MUCH = [
 ERRORS = {
     "NOTHING_DONE": [*replies.ERR_NOT_DONE, replies.ERR_DISK_FULL, replies.ERR_DISK_LOST, *TOO_MUCH[1:]],
     "IN_DOUBT": replies.ERR_UNKNOWN,
-    "DONE": [errors.ERR_OTHER_RESP, errors.ERR_NOT_KEPT],
+    "DONE": [errors.ERR_OTHER_RESP, errors.ERR_NOT_KEPT, errors.ERR_NOT_SHORT],
     "SESSION_ENDED": [errors.ERR_NO_SESSION],
     "CLIENTS_FULL": [main.CLIENTS_FULL],
     "NEEDS_TLS": [NEEDS_TLS],
@@ -26,6 +26,7 @@ ERRORS = {
     "WITNESS": [errors.ERR_WITNESS],
     "NO_MEMBER": [tunnel.NO_MEMBER.encode()],
     "NO_ROUTE": [tunnel.NO_ROUTE.encode()],
+    "BEHIND": [proxy._BEHIND.encode()],
     "WITHOUT_SESSION": [errors.ERR_SESSIONS, errors.ERR_COMMAND_DENIED % (b"User a", b"fpl.session")],
     "NOT_INSIDE": [errors.ERR_INSIDE],
     "WITHOUT_MULTIOP": [

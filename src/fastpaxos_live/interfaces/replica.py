@@ -120,10 +120,11 @@ class Memory(TypedDict):
     program itself.
     """
 
-    used: int  # the sum of store, log, clients and uses
+    used: int  # the sum of store, sessions, log, clients and uses
     peak: int  # the most since the start
-    store: int  # entries, tables and deadlines of all databases, sessions included: what the limit is for
-    entries: int  # of these, keys and values
+    store: int  # entries, tables and deadlines of all databases: what the limit is for
+    sessions: int  # the same for them, which have their own bound
+    entries: int  # of these two, keys and values
     stored: int  # what those take in a snapshot, without the heads of its chunks
     log: int  # its newest entries, and the positions of the others
     clients: int  # requests and replies

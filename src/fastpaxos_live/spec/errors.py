@@ -1,6 +1,7 @@
 """The error replies that operations share, and all refusals by limits. The compiled core has `REPLY_ERR_X` for each."""
 
 from .refusals import refusal
+from .limits import SESSION_SHORT_BYTES_MAX
 from .limits import *
 from .operations import *
 from .pushes import SUBSCRIBE_ARGUMENTS_MAX, SUBSCRIBE_BYTES_MAX
@@ -113,9 +114,8 @@ ERR_SESSION_LATE = b"-ERR nothing was done: in a session, a transaction can chan
 ERR_SETTLED = b"-NOTDONE "  # the reply of a number that SETTLE has used up begins so, and ends with its token
 ERR_EARLIER = b"-ERR nothing was done: this session has had a later request\r\n"
 ERR_OTHER_RESP = b"-ERR this was done, but its reply is in another version of RESP\r\n"
-ERR_NOT_KEPT = refusal(
-    "sessions", b"-ERR this was done, but its reply is too long to be repeated: at most %d bytes\r\n"
-) % SESSION_REPLY_BYTES_MAX
+_NOT_KEPT = refusal("sessions", b"-ERR this was done, but its reply is too long to be repeated: at most %d bytes\r\n")
+ERR_NOT_KEPT, ERR_NOT_SHORT = _NOT_KEPT % SESSION_REPLY_BYTES_MAX, _NOT_KEPT % SESSION_SHORT_BYTES_MAX
 ERR_CALL = refusal(
     "arguments", b"-ERR this command takes at most %d arguments of %d bytes in all\r\n"
 ) % (CALL_ARGUMENTS_MAX, CALL_BYTES_MAX)

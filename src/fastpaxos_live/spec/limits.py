@@ -173,8 +173,10 @@ EVALUATED_MAX = 500  # scripts from EVAL that are stored, as in Redis 7.4: some 
 SCRIPTED = 0xFFFFFFFE  # in place of a connection, for the command of a script
 LIBRARIES_BYTES_MAX = 4 << 20  # of all libraries: each change logs all of them
 # All replicas must agree on the next three.
-SESSIONS_MAX = 16 << 10  # with the longest replies they take a gigabyte
+SESSIONS_MAX = 16 << 10
 SESSION_REPLY_BYTES_MAX = 64 << 10  # the longest reply that is kept for a repetition of the request
+SESSIONS_BYTES_MAX = 16 << 20  # of all sessions in a snapshot; they don't count against the limit of memory
+SESSION_SHORT_BYTES_MAX = 2 << 10  # the longest reply that is kept above that, so all take at most 50 MiB
 LONG_REPLIES_BYTES_MAX = 32 << 20  # of the last longer ones, which a replica keeps outside of the state
 LONG_REPLY_MS = 60_000  # for at least this long, if there is room
 SESSION_MS = 600_000  # a session's time to live after a request: no client retries for that long

@@ -14,14 +14,15 @@ from xxhash import xxh64_intdigest
 from fastpaxos_live.codec.ops import op_encode
 from fastpaxos_live.disk.snapshots import living
 from fastpaxos_live.reference.commands.request import REPLY, WRITE
-from fastpaxos_live.spec.errors import ERR_NO_SESSION
-from fastpaxos_live.spec.levels import LEVEL_IDLE_SESSIONS, LEVEL_SETTLING
+from fastpaxos_live.spec.errors import ERR_NO_SESSION, ERR_NOT_SHORT
+from fastpaxos_live.spec.levels import LEVEL_IDLE_SESSIONS, LEVEL_KEPT_REPLIES, LEVEL_SETTLING
 from fastpaxos_live.spec.limits import (
     LONG_REPLY_MS,
     SESSION_ID_BYTES_MAX,
     SESSION_MS,
     SESSION_REPLY_BYTES_MAX,
     SESSIONS_AT,
+    SESSIONS_BYTES_MAX,
     SESSIONS_MAX,
 )
 from fastpaxos_live.spec.operations import OP_INCRBY, OP_SESSION, OP_SESSION_OPEN, SESSION_RESP3
@@ -119,6 +120,25 @@ def test_a_long_reply_is_repeated_only_for_a_while(make: Any, more: int) -> None
     again = probe.feed(asked, later)
     assert again == first if not more else again.startswith(b"-ERR this was done, but its reply is too long")
     assert probe.feed(request(b"EXISTS", b"k"), T) == b":0\r\n"
+
+
+@PROBES
+@pytest.mark.parametrize("level", [LEVEL_KEPT_REPLIES - 1, LEVEL_KEPT_REPLIES])
+def test_all_sessions_together_keep_only_so_much(make: Any, level: int) -> None:
+    def ask(id: bytes, key: bytes, time_ms: int = T) -> bytes:
+        return probe.feed(request(b"FPL.SESSION", id, b"1", b"GETEX", key, b"PERSIST"), time_ms)
+
+    probe, page = make(SEED, 1 << 20, 2), b"v" * 60_000
+    probe.set_level(level)
+    probe.feed(request(b"MSET", b"long", page, b"short", page[:2000]), T)
+    *ids, short, other = probe.feed(request(b"FPL.SESSION", b"OPEN") * 400, T).split()[1::2]
+    [whole], kept = {ask(id, b"long") for id in ids}, ask(short, b"short")
+    assert {ask(id, b"none") for id in ids} == {whole}
+    assert (probe.stored() < SESSIONS_BYTES_MAX + 200_000) == (level >= LEVEL_KEPT_REPLIES)
+    ask(other, b"none", later := T + LONG_REPLY_MS + 1)
+    assert (ask(ids[0], b"none", later), ask(short, b"none", later)) == (whole, kept)
+    assert ask(ids[-1], b"none", later) == (ERR_NOT_SHORT if level >= LEVEL_KEPT_REPLIES else whole)
+    assert probe.weighed()[0] == probe.weighed()[1]
 
 
 LONG = ["GETDEL k", "SET k w GET", "FPL.MULTIOP THEN 2 INCR n THEN 2 GET k", f"BITFIELD k{' INCRBY u8 0 1' * 1000}"]

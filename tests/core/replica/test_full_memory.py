@@ -278,7 +278,7 @@ def test_old_entries_in_the_log_do_not_count_for_long() -> None:
             assert cell.ask(master, b"*3\r\n$3\r\nSET\r\n$1\r\nk\r\n$%d\r\n%b" % (len(large), large)) == b"+OK\r\n"
         seen.append(cell.replicas[master].memory())
         assert 7_000_000 < seen[-1]["log"] < 9_000_000
-        assert seen[-1]["used"] == seen[-1]["store"] + seen[-1]["log"] + seen[-1]["clients"]
+        assert seen[-1]["used"] == sum(seen[-1][part] for part in ("store", "sessions", "log", "clients"))
     assert seen[0] == seen[1]
 
 

@@ -290,7 +290,7 @@ cdef class Probe(LogSteps):
 
     def weighed(self) -> tuple:
         """Return the memory of the store, as `Replica.weighed` does, and the part of it that is for tables."""
-        return self.dbs.shared.memory, db_all_weighed(&self.dbs), db_tables_memory(&self.dbs)
+        return db_all_memory(&self.dbs), db_all_weighed(&self.dbs), db_tables_memory(&self.dbs)
 
     # --- the steps of a request, one by one
     def parse(self, requests: bytes) -> int:

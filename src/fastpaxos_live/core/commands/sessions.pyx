@@ -4,6 +4,8 @@
 # reply to it. So snapshots, checksums, expiry and the scrubber work as for keys. Whether a
 # request was executed is decided here, where log entries are applied: two copies of it may be in flight at the same
 # time.
+#
+# Sessions don't count against the limit of memory, or retries would displace data. They have their own bound.
 
 cdef int resp_session(const RespRequest *q, const RespCommand *row) noexcept nogil:
     # Encode `OPEN`, `CLOSE session`, `SETTLE session number token`, or `session [+]number command...`.
@@ -204,13 +206,19 @@ cdef bint db_answered(DbCall *call, const Item *request, const SessionRecord *ne
     return True
 
 
+cdef inline bint db_keeps(Entry *session, const char *reply) noexcept nogil:
+    return session.value_size == SESSION_BYTES + strlen(reply) and not memcmp(
+        db_value(session) + SESSION_BYTES, reply, strlen(reply))
+
+
 cdef const Buf *db_long_reply(const Databases *all, const Item *request, Entry *session) noexcept nogil:
     # Return the value that a session would have if its last reply were not too long; NULL if that is not known here.
     cdef const LongReply *one = <const LongReply *>(all.long_replies.data + all.long_replies.start)
-    cdef size_t i
-    if not buf_size(&all.long_replies) or session.value_size != SESSION_BYTES + strlen(REPLY_ERR_NOT_KEPT):
+    cdef size_t i = buf_size(&all.long_replies) // sizeof(LongReply)
+    if not i or not (db_keeps(session, REPLY_ERR_NOT_KEPT) or db_keeps(session, REPLY_ERR_NOT_SHORT)):
         return NULL
-    for i in range(buf_size(&all.long_replies) // sizeof(LongReply)):
+    while i:
+        i -= 1
         if one[i].id_size == request.key_size and not memcmp(one[i].id, request.key, request.key_size):
             if not memcmp(one[i].value.data, db_value(session), SESSION_BYTES):   # the same number
                 return &one[i].value
@@ -222,7 +230,9 @@ cdef void db_keep_long(DbCall *call, const Item *request, Buf *value) noexcept n
     # the reply. It is no part of the state, so one that has restarted may lack it.
     cdef Databases *all = call.all
     cdef size_t size = buf_size(value) - SESSION_BYTES
-    cdef size_t kept = size if SESSION_REPLY_BYTES_MAX < size <= LONG_REPLIES_BYTES_MAX else 0
+    cdef bint is_full = all.level >= LEVEL_KEPT_REPLIES and all.of[SESSIONS_AT].stored > SESSIONS_BYTES_MAX
+    cdef size_t most = SESSION_SHORT_BYTES_MAX if is_full else SESSION_REPLY_BYTES_MAX
+    cdef size_t kept = size if most < size <= LONG_REPLIES_BYTES_MAX else 0
     cdef LongReply one
     kept *= all.level >= LEVEL_SETTLING
     while buf_size(&all.long_replies):
@@ -238,9 +248,9 @@ cdef void db_keep_long(DbCall *call, const Item *request, Buf *value) noexcept n
         buf_add(value, one.value.data, SESSION_BYTES)
         buf_add(&all.long_replies, &one, sizeof(one))
         all.long_bytes += kept
-    if size > SESSION_REPLY_BYTES_MAX:
+    if size > most:
         value.end = SESSION_BYTES
-        reply_text(value, REPLY_ERR_NOT_KEPT)
+        reply_text(value, REPLY_ERR_NOT_KEPT if size > SESSION_REPLY_BYTES_MAX else REPLY_ERR_NOT_SHORT)
 
 
 cdef void db_run_session(DbCall *call) noexcept nogil:
@@ -270,7 +280,7 @@ cdef void db_run_session(DbCall *call) noexcept nogil:
     if value.data[SESSION_BYTES] == FRUITLESS:   # its client waits, and the next try has the same number
         buf_free(&value)
         return
-    if buf_size(&value) - SESSION_BYTES > SESSION_REPLY_BYTES_MAX or buf_size(&call.all.long_replies):
+    if buf_size(&value) - SESSION_BYTES > SESSION_SHORT_BYTES_MAX or buf_size(&call.all.long_replies):
         db_keep_long(call, &request, &value)
     db_put_session(call, request.key, request.key_size, &value)
     buf_free(&value)

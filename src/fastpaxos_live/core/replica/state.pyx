@@ -278,7 +278,7 @@ cdef inline bint replica_serving(ReplicaState *replica) noexcept nogil:
 
 
 cdef inline uint64_t replica_memory_used(const ReplicaState *replica) noexcept nogil:
-    cdef uint64_t bytes = replica.dbs.shared.memory + log_memory(&replica.log) + replica.clients_bytes
+    cdef uint64_t bytes = db_all_memory(&replica.dbs) + log_memory(&replica.log) + replica.clients_bytes
     cdef uint32_t peer
     bytes += replica.dbs.shared.feed.memory + uses_memory(&replica.dbs.uses)
     for peer in range(1, REPLICAS_MAX + 1):

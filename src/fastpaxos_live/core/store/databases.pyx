@@ -271,6 +271,11 @@ cdef uint64_t db_state_sum(Databases *all) noexcept nogil:
     return total
 
 
+cdef inline uint64_t db_all_memory(const Databases *all) noexcept nogil:
+    # Return the bytes that all stores need, with that of the sessions.
+    return all.shared.memory + all.of[SESSIONS_AT].memory
+
+
 cdef uint64_t db_tables_memory(const Databases *all) noexcept nogil:
     # Return the bytes of memory that are not those of entries.
     cdef uint64_t total = 0

@@ -87,7 +87,7 @@ cdef struct Shared:
     uint64_t least_ms    # no reply of this epoch shows an earlier time: former masters may have shown this one
     uint64_t stamp       # counts the writes; an entry's version is the stamp of its last write
     uint64_t uncounted   # writes before versions were counted; all bits set: they are not counted yet
-    uint64_t memory      # bytes that all stores need: the sum over theirs
+    uint64_t memory      # bytes that all stores need, but that of the sessions
     uint64_t kept_bytes  # of entries that the snapshot keeps, with SNAPSHOT_KEPT_ENTRY for each, and of cleared stores
     uint64_t kept_max    # its budget for them
     Cluster cluster      # the cell's place in one

@@ -78,7 +78,8 @@ cdef struct Items:
 cdef inline void db_account(Store *s, size_t more, size_t less) noexcept nogil:
     # Add `more` bytes to the memory of the store, and subtract `less`.
     s.memory += more - less
-    s.shared.memory += more - less
+    if s.number != SESSIONS_AT:   # they have their own bound
+        s.shared.memory += more - less
 
 
 cdef inline void *db_take_block(Store *s, size_t size, size_t counted) noexcept nogil:

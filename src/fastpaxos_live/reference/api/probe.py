@@ -217,7 +217,7 @@ class Probe(LogSteps):
 
     def weighed(self) -> tuple[int, int, int]:
         """Return the memory of the store, as `Replica.weighed` does, and the part of it that is for tables."""
-        return self._dbs.shared.memory, self._dbs.weighed(), self._dbs.table_memory
+        return self._dbs.memory, self._dbs.weighed(), self._dbs.table_memory
 
     # --- single steps of a request
     def parse(self, requests: bytes) -> int:

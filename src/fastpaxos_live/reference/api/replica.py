@@ -326,7 +326,8 @@ class Replica(LogInterface, ReplicaTools, ReplicaCluster):
             "used": used,
             "peak": max(self.memory_peak, used),
             "store": self.dbs.shared.memory,
-            "entries": self.dbs.shared.memory - self.dbs.table_memory,
+            "sessions": self.dbs.of(SESSIONS_AT).memory,
+            "entries": self.dbs.memory - self.dbs.table_memory,
             "stored": self.dbs.stored,
             "log": self.log.memory(),
             "clients": self.clients.bytes,
@@ -390,7 +391,7 @@ class Replica(LogInterface, ReplicaTools, ReplicaCluster):
         return applied
 
     def weighed(self) -> tuple[int, int]:
-        return self.dbs.shared.memory, self.dbs.weighed()
+        return self.dbs.memory, self.dbs.weighed()
 
     def effort(self) -> interfaces.Effort:
         return interfaces.Effort(self.scheduler.total, self.scheduler.heaviest)

@@ -5,6 +5,8 @@ reply to it. So snapshots, checksums, expiry and the scrubber work as for keys. 
 request was executed is decided here, where log entries are applied: two copies of it may be in flight at the same time.
 
 A session's id includes the time, so that a cell restored twice from one backup never issues it again.
+
+Sessions don't count against the limit of memory, or retries would displace data. They have their own bound.
 """
 
 from ...codec.check import is_repeatable
@@ -15,13 +17,14 @@ from ...spec.errors import (
     ERR_EARLIER,
     ERR_NO_SESSION,
     ERR_NOT_KEPT,
+    ERR_NOT_SHORT,
     ERR_OTHER_RESP,
     ERR_SESSIONS,
     ERR_SETTLED,
     ERR_SYNTAX,
 )
 from ...spec.formats import SESSION_BYTES, SessionRecord, packing
-from ...spec.levels import LEVEL_IDLE_SESSIONS, LEVEL_SETTLING
+from ...spec.levels import LEVEL_IDLE_SESSIONS, LEVEL_KEPT_REPLIES, LEVEL_SETTLING
 from ...spec.limits import (
     GROWN_BYTES,
     LONG_REPLIES_BYTES_MAX,
@@ -30,7 +33,9 @@ from ...spec.limits import (
     SESSION_ID_BYTES_MAX,
     SESSION_MS,
     SESSION_REPLY_BYTES_MAX,
+    SESSION_SHORT_BYTES_MAX,
     SESSIONS_AT,
+    SESSIONS_BYTES_MAX,
     SESSIONS_MAX,
 )
 from ...spec.operations import (
@@ -176,10 +181,10 @@ def answered(call: Call) -> bytes | None:
 
 def long_reply(all: Databases, id: bytes, value: bytes) -> bytes:
     """Return the last reply of a session with this value, if it was too long for that, and is still known here."""
-    if value[SESSION_BYTES:] != ERR_NOT_KEPT:
+    if value[SESSION_BYTES:] not in (ERR_NOT_KEPT, ERR_NOT_SHORT):
         return b""
     wanted = id, _RECORD.unpack_from(value)[0]
-    return next((reply for _, request, reply in all.long_replies if request == wanted), b"")
+    return next((reply for _, request, reply in reversed(all.long_replies) if request == wanted), b"")
 
 
 def _keep_long(call: Call, reply: bytes) -> None:
@@ -195,9 +200,11 @@ def _keep_long(call: Call, reply: bytes) -> None:
 
 def keep(call: Call, reply: bytes) -> None:
     """Keep the reply to a new request, and extend the deadline of the session."""
-    is_long = len(reply) > SESSION_REPLY_BYTES_MAX
+    is_full = call.all.level >= LEVEL_KEPT_REPLIES and call.all.of(SESSIONS_AT).stored > SESSIONS_BYTES_MAX
+    is_long = len(reply) > (SESSION_SHORT_BYTES_MAX if is_full else SESSION_REPLY_BYTES_MAX)
+    error = ERR_NOT_KEPT if len(reply) > SESSION_REPLY_BYTES_MAX else ERR_NOT_SHORT
     _keep_long(call, reply if is_long and call.all.level >= LEVEL_SETTLING else b"")
-    _put(call, call.items[0][0], call.arg, version_of(call), ERR_NOT_KEPT if is_long else reply)
+    _put(call, call.items[0][0], call.arg, version_of(call), error if is_long else reply)
 
 
 def run_session(call: Call) -> bytes:

@@ -188,7 +188,7 @@ class ReplicaState:
         return max(now, at)
 
     def memory_used(self) -> int:
-        data = self.dbs.shared.memory + self.dbs.shared.feed.memory + (self.dbs.uses.memory if self.dbs.uses else 0)
+        data = self.dbs.memory + self.dbs.shared.feed.memory + (self.dbs.uses.memory if self.dbs.uses else 0)
         return data + self.log.memory() + self.clients.bytes + self.forwarding.memory()
 
     def _time_out(self) -> None:

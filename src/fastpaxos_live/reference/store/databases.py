@@ -23,6 +23,7 @@ from ...spec.limits import (
     REMOVED_BYTES,
     REMOVED_FIELDS,
     REMOVED_KEYS,
+    SESSIONS_AT,
     SLOT_BYTES,
     SLOTS_OF_STORE_MIN,
     STAMPS_LOST,
@@ -118,6 +119,11 @@ class Databases:
         return total & _MASK
 
     @property
+    def memory(self) -> int:
+        """The bytes that all stores need, with that of the sessions."""
+        return self.of(SESSIONS_AT).memory + self.shared.memory
+
+    @property
     def table_memory(self) -> int:
         """The bytes of memory that are not those of entries."""
         return self._unused_memory() + sum(store.table_memory() for store in self._stores.values())
@@ -128,7 +134,7 @@ class Databases:
         return sum(store.stored for store in self._stores.values())
 
     def weighed(self) -> int:
-        """Recompute `Shared.memory`, from all entries."""
+        """Recompute `memory`, from all entries."""
         return self._unused_memory() + sum(store.weighed() for store in self._stores.values())
 
     def _unused_memory(self) -> int:

@@ -96,9 +96,8 @@ class Store(Tables):
     """Keys and values (bytes) with deadlines (wall clock, ms). Keys expire only in `Databases.expire`."""
 
     def __init__(self, shared: Shared, seed: int, number: int) -> None:
-        super().__init__(shared)
+        super().__init__(shared, number)
         self.seed = seed
-        self.number = number  # of the database; SWAPDB changes it
         self._taken = 0  # its number when the snapshot in progress began
         self._part: Part | None = None  # its part of that snapshot, until it is cleared
         self.journal: Journal | None = None  # for the calls of KEYS in progress; without it they begin again

@@ -12,6 +12,7 @@ from ...spec.limits import (
     FLUSHED_SLOTS,
     GROWN_SHARE,
     MOVED_SLOTS,
+    SESSIONS_AT,
     SHRUNK_PART,
     SLOT_BYTES,
     SLOTS_OF_STORE_MIN,
@@ -49,7 +50,7 @@ class Shared:
         self.cluster = Cluster()
         self.feed = Feed()
         self.feed.is_silent = self.cluster.is_silent
-        self.memory = STORES_MAX * _EMPTY_BYTES  # bytes that all stores need
+        self.memory = (STORES_MAX - 1) * _EMPTY_BYTES  # bytes that all stores need, but that of the sessions
         self.garbage = 0  # slots of cleared tables
         self.added = 0  # new keys so far
         self.moved = self.swept = self.removed = self.bytes = 0  # slots, slots, keys and their bytes, by writes so far
@@ -102,8 +103,9 @@ class Shared:
 class Tables:
     """The tables of a store, and the memory that the store needs with them."""
 
-    def __init__(self, shared: Shared) -> None:
+    def __init__(self, shared: Shared, number: int) -> None:
         self.shared = shared
+        self.number = number  # of the database; SWAPDB changes it
         self._begin_tables()
 
     def _begin_tables(self) -> None:
@@ -116,7 +118,8 @@ class Tables:
     def _account(self, more: int) -> None:
         # Counts memory that the store needs now, or does not need any more.
         self.memory += more
-        self.shared.memory += more
+        if self.number != SESSIONS_AT:  # they have their own bound
+            self.shared.memory += more
 
     def _slot_memory(self) -> int:
         # The previous table does not count if it was larger, like a cleared one: it is soon freed.

@@ -89,8 +89,8 @@ memory_section = Section(
     ),
     Field(
         "mem_not_counted_for_evict",
-        lambda v: v.memory["log"] + v.memory["clients"] + v.memory.get("uses", 0),
-        "Memory for the log, for clients, and for what [eviction](../develop/caches.md) knows of the use of keys.",
+        lambda v: v.memory["log"] + v.memory["clients"] + v.memory.get("uses", 0) + v.memory.get("sessions", 0),
+        "Memory for the log, clients, sessions, and what [eviction](../develop/caches.md) knows of the use of keys.",
         metric="redis_mem_not_counted_for_eviction_bytes",
     ),
     Field(
