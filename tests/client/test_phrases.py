@@ -31,6 +31,7 @@ ERRORS = {
     "NOT_INSIDE": [errors.ERR_INSIDE],
     "WITHOUT_MULTIOP": [
         errors.ERR_INSIDE, errors.ERR_COMMAND_DENIED % (b"User a", b"fpl.multiop"), unknown([b"FPL.MULTIOP"])],
+    "WITHOUT_PIPELINED": [errors.ERR_SYNTAX, errors.ERR_LEVEL],
     "TOO_LARGE": [errors.ERR_TOO_LARGE],
     "TOO_LONG": [errors.ERR_TOO_LARGE, errors.ERR_PARTS, errors.ERR_MANY_KEYS],
     "CROSS_SLOT": [errors.ERR_CROSSSLOT],

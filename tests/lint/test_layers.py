@@ -52,7 +52,7 @@ MAY_IMPORT = {
     | {"proxy"},
     "proxy": {"codec", "host", "proxy", "request_kinds", "spec", "text"},
     "request_kinds": {"request_keys", "spec"},
-    "client": {"request_keys", "request_kinds", "client", "multiop", "spec", "text", "watch"},
+    "client": {"request_keys", "request_kinds", "client", "codec", "multiop", "spec", "text", "watch"},
     "request_keys": {"spec"},
     "text": {"text"},
     "multiop": {"request_keys"},

@@ -1,22 +1,30 @@
-"""Pipelines: one MultiOp in a session where the cell takes that, and otherwise redis-py's own, sent once."""
+"""Pipelines: one MultiOp in a session where the cell takes that, and otherwise redis-py's own, sent once.
 
+Without a transaction the MultiOp is PIPELINED: no command runs behind one that a limit refuses, and each script has its
+own TIME. If the cell runs out of times, it replies to fewer commands, and the rest follows as other pipelines.
+"""
+
+import time
 from contextlib import nullcontext, suppress
 from functools import partial
+from itertools import dropwhile
 from typing import Any
 
 import redis
 from redis.client import EMPTY_RESPONSE, NEVER_DECODE
 
+from ..codec.refusals import limit_of
 from ..multiop import split
 from ..request_keys import full_name
 from ..request_kinds import bytes_of, is_write, wait_of
 from ..spec import phrases
+from ..spec.errors import ERR_STOPPED
 from ..spec.limits import REQUEST_KEYS_MAX
 from ..spec.operations import PARTS_MAX
 from .attempts import called
 from .commands import QuickCommands
 from .connections import COMMAND_NAME, OF_STATE, exchange, if_interrupted
-from .plans import MULTIOP, PLANS, Plan, plan_of_multiop
+from .plans import MULTIOP, PLANS, READ, Plan, plan_of_multiop
 from .replica import AsyncPlainPipeline, PlainPipeline, parsed
 from .requests import MESSAGES, NOT_DONE, SCRIPTS, WITNESS, code_of, is_in_doubt, is_read, is_refused, says
 from .routing import Args, Steps
@@ -25,6 +33,9 @@ Stack = list[Any]
 """The commands of a pipeline, each with its options for redis-py."""
 
 _NEVER_INSIDE = (b"FPL.MULTIOP",)  # a MultiOp that ends with this command is parsed, and then refused
+_PIPELINED = "PIPELINED"
+_OLD_CELL_S = 60.0  # for which a cell that has refused that word does not get it
+_REST_MAX = 1000  # commands in each pipeline of a rest: the cell has at most as many times for one
 
 
 def sent(stack: Stack) -> list[Any]:
@@ -51,6 +62,22 @@ def _plain_request(stack: Stack) -> tuple[Args, Plan | None]:
         words += args
     fits = len(stack) <= PARTS_MAX and len(words) <= REQUEST_KEYS_MAX
     return tuple(words), plan_of_multiop(plans, len(words)) if fits else None
+
+
+def _only_reads(args: Args) -> bool:
+    return PLANS.get(args[0]) is READ or is_read(split(args))
+
+
+def _writes_after_read(commands: list[Any]) -> bool:
+    return not all(map(_only_reads, dropwhile(lambda words: not _only_reads(words), commands)))
+
+
+def _is_limited(result: object) -> bool:
+    return isinstance(result, redis.ResponseError) and limit_of(f"-ERR {result}".encode(errors="replace")) > 0
+
+
+def _stopped(stack: Stack) -> list[redis.ResponseError]:
+    return [redis.ResponseError(ERR_STOPPED.decode().removeprefix("-ERR ").rstrip()) for _ in stack]
 
 
 def _is_final(error: redis.RedisError, is_whole: bool) -> bool:
@@ -142,7 +169,13 @@ class _Pipelining(QuickCommands):
         is_allowed = self._seed.has_met() and "-fpl.multiop" not in self._state.hints
         if self.watching or not is_allowed or not self._client.replicas.has_short_way:
             return (), None
-        return _plain_request(self._with_sources(stack))
+        request, plan = _plain_request(self._with_sources(stack))
+        is_pipelined = plan and self._is_pipelined(stack) and time.monotonic() >= self._client.replicas.old_until
+        return (*request, _PIPELINED) if is_pipelined else request, plan
+
+    def _is_pipelined(self, stack: Stack) -> bool:
+        is_atomic = self._is_atomic or self.explicit_transaction
+        return not is_atomic and len(stack) > 1 and not all(_only_reads(args) for args, _ in stack)
 
     def _with_sources(self, stack: Stack) -> Stack:
         # The cell may not have the registered scripts yet.
@@ -171,9 +204,7 @@ class _Pipelining(QuickCommands):
         is_denied = "-fpl.multiop" in self._state.hints
         if refusal or fits and not (self.watching or has_state or is_apart or is_raw or is_denied):
             try:
-                if refusal:
-                    raise refusal.pop()
-                return _unparsed(stack, (yield from self._seed.asked(_request(sent(self._with_sources(stack))), {}))[1])
+                return (yield from self._as_multiop(stack, raise_on_error, refusal))
             except redis.ResponseError as error:
                 if _is_final(error, is_whole=is_atomic or len(stack) == 1):
                     raise
@@ -187,6 +218,7 @@ class _Pipelining(QuickCommands):
                 is_malformed = not says(error, *phrases.WITHOUT_MULTIOP, *phrases.TOO_MUCH, *phrases.TOO_LONG)
                 is_apart = says(error, phrases.CROSS_SLOT)
                 is_apart |= raise_on_error and (is_malformed or says(error, phrases.OVERSHOOT))
+                is_apart |= says(error, *phrases.TOO_MUCH) and _writes_after_read(commands)
         yield from self._load_scripts()
         if not (self.watching or is_atomic or has_state) and (is_apart or self._seed.router.is_active):
             return (yield from self._one_by_one(stack, raise_on_error))
@@ -200,6 +232,44 @@ class _Pipelining(QuickCommands):
             if has_state:
                 done = (args for (args, _), one in zip(stack, results, strict=True) if not isinstance(one, Exception))
                 self._state.note(map(split, done))
+        return results
+
+    def _as_multiop(
+        self, stack: Stack, raise_on_error: bool, refusal: list[redis.ResponseError] | None
+    ) -> Steps[list[Any]]:
+        replicas, request = self._client.replicas, _request(sent(self._with_sources(stack)))
+        is_pipelined = self._is_pipelined(stack)
+        try:
+            if refusal:
+                raise refusal.pop()
+            is_pipelined = is_pipelined and time.monotonic() >= replicas.old_until
+            replies = (yield from self._seed.asked((*request, _PIPELINED) if is_pipelined else request, {}))[1]
+        except redis.ResponseError as error:
+            if not is_pipelined or error.__cause__ or not says(error, *phrases.WITHOUT_PIPELINED):
+                raise
+        else:
+            return (yield from self._completed(stack, replies, raise_on_error))
+        replies = (yield from self._seed.asked(request, {}))[1]
+        replicas.old_until = time.monotonic() + _OLD_CELL_S
+        return _unparsed(stack, replies)
+
+    def _completed(self, stack: Stack, replies: list[Any], raise_on_error: bool) -> Steps[list[Any]]:
+        # Returns the results of all commands, after a MultiOp that may have ended before a script.
+        places = [at for at, (_, options) in enumerate(stack) if EMPTY_RESPONSE not in options]
+        if len(replies) == len(places):
+            return _unparsed(stack, replies)
+        head = stack[: places[len(replies)]]
+        results = self._parsed(head, _unparsed(head, replies), False)
+        while some := stack[len(results) : len(results) + _REST_MAX]:
+            try:
+                more = self._parsed(some, (yield from self._executed(some, raise_on_error)), False)
+            except redis.ResponseError as error:  # it is not about the whole pipeline
+                if is_in_doubt(error) or code_of(error) in NOT_DONE:
+                    raise
+                return results + [error] * (len(stack) - len(results))
+            results += more
+            if len(more) < len(some) or any(map(_is_limited, more)):
+                results += _stopped(stack[len(results) :])
         return results
 
     def _needs_other_form(self, stack: Stack, request: Args, error: redis.RedisError, is_atomic: bool) -> Steps[bool]:
@@ -256,6 +326,8 @@ class _Pipelining(QuickCommands):
                 if is_in_doubt(error) or code_of(error) in NOT_DONE:  # or each command would take `retry_timeout`
                     raise
                 results.append(error)
+                if _is_limited(error):
+                    return results + _stopped(stack[len(results) :])
                 if raise_on_error and is_refused(error):  # a DEL behind a refused SET would lose the value
                     break
         return results
@@ -359,11 +431,15 @@ class Pipeline(_Pipelining, PlainPipeline):
     def _results(self, stack: Stack, raise_on_error: bool) -> list[Any]:
         (request, plan), refusal = self._planned(stack), []
         try:
-            if plan:
-                return _Unparsed(self._client.execute_plain(request, {}, plan)[1])
+            replies = self._client.execute_plain(request, {}, plan)[1] if plan else None
         except redis.ResponseError as error:
+            replies = None
             refusal.append(error)
-        return self._client.run_in_turn(self._executed(stack, raise_on_error, refusal))
+        if replies is None:
+            return self._client.run_in_turn(self._executed(stack, raise_on_error, refusal))
+        if len(replies) < len(stack):
+            return self._client.run_in_turn(self._completed(stack, replies, raise_on_error))
+        return _Unparsed(replies)
 
 
 class AsyncPipeline(_Pipelining, AsyncPlainPipeline):  # type: ignore[misc]  # redis-py contradicts itself
@@ -397,8 +473,12 @@ class AsyncPipeline(_Pipelining, AsyncPlainPipeline):  # type: ignore[misc]  # r
     async def _results(self, stack: Stack, raise_on_error: bool) -> list[Any]:
         (request, plan), refusal = self._planned(stack), []
         try:
-            if plan:
-                return _Unparsed((await self._client.execute_plain(request, {}, plan))[1])
+            replies = (await self._client.execute_plain(request, {}, plan))[1] if plan else None
         except redis.ResponseError as error:
+            replies = None
             refusal.append(error)
-        return await self._client.run_in_turn(self._executed(stack, raise_on_error, refusal))
+        if replies is None:
+            return await self._client.run_in_turn(self._executed(stack, raise_on_error, refusal))
+        if len(replies) < len(stack):
+            return await self._client.run_in_turn(self._completed(stack, replies, raise_on_error))
+        return _Unparsed(replies)

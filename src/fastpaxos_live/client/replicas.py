@@ -38,6 +38,7 @@ class Replicas:
         self.state = State(self.options, login_for(options).renewable)
         self.slow_s = 0.0 if "socket_timeout" in options else SLOW_S
         self.has_short_way = has_short_way(client, options)
+        self.old_until = 0.0  # until then, its cell is taken for one without PIPELINED
         self.made: dict[tuple[str, Use], Any] = {}
 
     def of(self, address: str, use: Use = Use.REDIRECTED) -> Any:

@@ -13,7 +13,7 @@ from ..spec.operations import (
     IN_SESSION,
     LEAST,
     MANY_PARTS_MAX,
-    MULTIOP_PLAIN,
+    MULTIOP_PIPELINED,
     MULTIOPS,
     NO_ITEMS,
     PARTS,
@@ -89,7 +89,7 @@ def _multiop_is_sound(op: Operation, checks: Checks) -> bool:
     """Return whether it has as many complete parts as `arg` counts, and the tests come first."""
     [(key, parts)] = op.items
     counts = op_counts(op.arg)
-    if op.flags > MULTIOP_PLAIN or key or op.arg >> 3 * PARTS_COUNT_BITS or sum(counts) > MANY_PARTS_MAX:
+    if op.flags > MULTIOP_PIPELINED or key or op.arg >> 3 * PARTS_COUNT_BITS or sum(counts) > MANY_PARTS_MAX:
         return False
     at = 0
     for number in range(sum(counts)):

@@ -4,7 +4,7 @@ from collections.abc import Iterator
 from typing import NamedTuple
 
 from ..spec.formats import ITEM_BYTES, OP_BYTES, ItemHead, OperationHead, packing
-from ..spec.levels import LEVEL_MANY_PARTS, LEVEL_SETTLING
+from ..spec.levels import LEVEL_MANY_PARTS, LEVEL_PIPELINED, LEVEL_SETTLING
 from ..spec.operations import (
     CONTAINERS,
     FLAG_ABSOLUTE,
@@ -12,6 +12,8 @@ from ..spec.operations import (
     GIVES_VALUE,
     KEYLESS,
     LEVELS,
+    MULTIOP_PIPELINED,
+    MULTIOPS,
     OP_MULTIOP,
     OP_MULTIOP_RO,
     OP_SCRIPT,
@@ -178,13 +180,19 @@ def op_has(operation: bytes, opcodes: set[int]) -> bool:
 def op_level(data: bytes | memoryview, at: int = 0) -> int:
     """Return the level that the operation at `at` needs, with its parts."""
     levels = [LEVELS[op_code(part, 0)] for part in op_parts(data, at)]
-    least = LEVEL_SETTLING if is_sent_once(data, at) else 1
+    least = LEVEL_PIPELINED if is_pipelined(data, at) else LEVEL_SETTLING if is_sent_once(data, at) else 1
     return max([LEVEL_MANY_PARTS if len(levels) > PARTS_MAX else 1, least, *levels])
 
 
 def is_sent_once(data: bytes | memoryview, at: int = 0) -> bool:
     """Return whether this is the request of a session, and its client sends no second copy."""
     return op_code(data, at) == OP_SESSION and data[at + 17] & SESSION_ONCE > 0
+
+
+def is_pipelined(data: bytes | memoryview, at: int = 0) -> bool:
+    """Return whether this is a MultiOp with MULTIOP_PIPELINED, or the request of a session with one."""
+    at = op_inner(data, at) if op_code(data, at) == OP_SESSION else at
+    return op_code(data, at) in MULTIOPS and data[at + 17] & MULTIOP_PIPELINED > 0
 
 
 def is_read(opcode: int) -> bool:

@@ -146,6 +146,9 @@ class Workspace(Protocol):
     def restart_clock(self) -> None:
         """Let that time count from the next call."""
 
+    def renew_time(self) -> bool:
+        """Let the next script see a later TIME than the last. Return False if the batch's millisecond has none left."""
+
     def has_written(self) -> bool:
         """Return whether the batch has writes of the request."""
 

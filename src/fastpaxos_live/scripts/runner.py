@@ -26,6 +26,7 @@ from random import Random
 from typing import Any
 
 from ..codec.ops import op_code, op_counts, op_database, op_decode, op_encode, op_parts
+from ..codec.refusals import limit_of
 from ..codec.reply import array, integer, null_array
 from ..spec import operations as spec
 from ..spec.errors import (
@@ -37,6 +38,7 @@ from ..spec.errors import (
     ERR_SCRIPT_REPLY,
     ERR_SCRIPT_WRITES,
     ERR_SHORT_STEP,
+    ERR_STOPPED,
     REFUSALS_BY_LIMITS,
 )
 from ..spec.formats import SessionRecord, packing
@@ -246,9 +248,13 @@ class Runner:
         passed = all(result == integer(1) for result in results)
         if flags & spec.MULTIOP_PLAIN and not passed:
             return null_array(self._workspace.resp)
-        replies, size = [], 0
+        replies, size, is_pipelined, is_stopped = [], 0, flags & spec.MULTIOP_PIPELINED > 0, False
         for part in parts[tests : tests + count] if passed else parts[tests + count :]:
-            replies.append(self.part(part))
+            is_script = is_pipelined and not is_stopped and op_code(part, 0) == spec.OP_SCRIPT
+            if is_script and not self._workspace.renew_time():
+                break  # the client sends the rest again
+            replies.append(ERR_STOPPED if is_stopped else self.part(part))
+            is_stopped |= is_pipelined and limit_of(replies[-1]) > 0
             self._workspace.note_error(replies[-1])
             size += len(replies[-1])
             if size > spec.REPLY_BYTES_MAX:

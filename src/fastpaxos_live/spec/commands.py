@@ -514,7 +514,8 @@ GROUPS["transactions"] = [
         "fpl.multiop",
         "[test=IF <condition=ABSENT key|PRESENT key|VALUE key relation value|VERSION key relation version:integer|"
         "EPOCH relation epoch:integer>]... [then=THEN numargs:integer command [arg...]]... "
-        "[otherwise=ELSE numargs:integer command [arg...]]... [needs=NEEDS numargs:integer command]...",
+        "[otherwise=ELSE numargs:integer command [arg...]]... [needs=NEEDS numargs:integer command]... "
+        "[PIPELINED]",
         "write denyoom", "0.1.0",
         "Evaluates tests, and executes the commands for their outcome, atomically.", Core("multiop"),
         "that of its parts", acl="@keyspace @transaction"),

@@ -122,6 +122,7 @@ ERR_CALL = refusal(
 ERR_SUBSCRIBE = refusal(
     "arguments", b"-ERR this command takes at most %d arguments of %d bytes in all; divide it\r\n"
 ) % (SUBSCRIBE_ARGUMENTS_MAX, SUBSCRIBE_BYTES_MAX)
+ERR_STOPPED = b"-ERR not done: a limit has refused an earlier command\r\n"  # at most REPLY_SHORT bytes
 ERR_INSIDE = b"-ERR this command is not allowed in FPL.MULTIOP\r\n"
 ERR_PARTS = refusal(
     "transaction_size",

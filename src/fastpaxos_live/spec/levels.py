@@ -101,5 +101,7 @@ LEVEL_WITNESS = 8
 """each replica knows which peers are witnesses, and keeps a snapshot that only a witness could have confirmed"""
 LEVEL_BUNDLES = 8
 """the values of an embedded log share entries and may name an epoch, and its members ask the master for barriers"""
+LEVEL_PIPELINED = 9
+"""a MultiOp may be PIPELINED: it stops at an error that is declared with `refusal`, so those of operations are fixed"""
 LEVEL_KEPT_REPLIES = 9
 """while the sessions take more than SESSIONS_BYTES_MAX, they keep only short replies in the state"""

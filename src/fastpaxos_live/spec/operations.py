@@ -244,6 +244,7 @@ OBJECT_LENGTHS = 6  # DEBUG SDSLEN
 SESSION_RESP3 = 1  # SESSION: the reply is one of RESP3, not of RESP2
 SESSION_ONCE = 2  # SESSION: its client sends no second copy; from LEVEL_SETTLING on
 MULTIOP_PLAIN = 1  # MULTIOP: reply as EXEC does: only what the operations reply, or null if a test failed
+MULTIOP_PIPELINED = 2  # or: no command runs behind one that a limit refuses, and each script has its own TIME
 CATALOG_PUT = 0
 CATALOG_DELETE = 1
 CATALOG_CLEAR = 2

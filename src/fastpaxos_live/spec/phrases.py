@@ -34,6 +34,8 @@ WITHOUT_SESSION = (
 NOT_INSIDE = "not allowed in FPL.MULTIOP"
 WITHOUT_MULTIOP = (NOT_INSIDE, "'fpl.multiop' command", f"{UNKNOWN_COMMAND} 'FPL.")
 """a MultiOp is not for this command, this user or this server"""
+WITHOUT_PIPELINED = ("syntax error", "needs a higher level")
+"""the cell may not know the word PIPELINED"""
 TOO_LARGE = "request too large"
 """of one argument, or of all together"""
 TOO_LONG = (TOO_LARGE, "FPL.MULTIOP takes at most", "too many keys: a request")

@@ -1,8 +1,8 @@
 """The limits by which a replica refuses a request or a client.
 
 An error's declaration names its limit, with `refusal`. A replica counts refusals where it counts errors, also those
-that a script or a master passes on, so the code that refuses needs to do nothing more. The table is no part of a
-level: it decides only what is counted.
+that a script or a master passes on, so the code that refuses needs to do nothing more. The names of the limits are
+no part of a level. Whether the error of an operation is a refusal is one, since that stops a pipelined MultiOp.
 """
 
 from typing import NamedTuple

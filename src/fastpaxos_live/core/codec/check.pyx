@@ -76,7 +76,7 @@ cdef bint db_container_is_sound(const char *op) noexcept nogil:
     cdef Item item
     db_item(op + OP_BYTES, &item)
     if MULTIOPS[db_op_code(op)]:
-        return db_op_flags(op) <= MULTIOP_PLAIN and not item.key_size and db_parts_are_sound(
+        return db_op_flags(op) <= MULTIOP_PIPELINED and not item.key_size and db_parts_are_sound(
             db_op_arg(op), item.value, item.value_size)
     return db_op_flags(op) <= SESSION_RESP3 | SESSION_ONCE and db_op_arg(op) > 0 and item.value_size > 0 and (
         db_sound_size(item.value, item.value_size, IN_SESSION) == item.value_size and db_repeatable(item.value))

@@ -57,6 +57,11 @@ cdef inline bint db_is_sent_once(const char *op) noexcept nogil:
     return db_op_code(op) == OP_SESSION and db_op_flags(op) & SESSION_ONCE != 0
 
 
+cdef inline bint db_is_pipelined(const char *op) noexcept nogil:
+    # Whether this is a MultiOp with MULTIOP_PIPELINED, or the request of a session with one.
+    return MULTIOPS[db_op_code(db_request(op))] and db_op_flags(db_request(op)) & MULTIOP_PIPELINED != 0
+
+
 # Walks over what an operation consists of: the parts of a MultiOp, or the operation itself.
 cdef struct Parts:
     const char *next  # the next one
@@ -119,7 +124,8 @@ cdef inline bint db_op_has(const char *op, const uint8_t *opcodes) noexcept nogi
 cdef uint32_t db_op_level(const char *op) noexcept nogil:
     # Return the level that an operation needs, with its parts.
     cdef Parts parts
-    cdef uint64_t level = LEVEL_SETTLING if db_is_sent_once(op) else 1, count = 0
+    cdef uint64_t level = LEVEL_PIPELINED if db_is_pipelined(op) else LEVEL_SETTLING if db_is_sent_once(op) else 1
+    cdef uint64_t count = 0
     db_parts(op, &parts)
     while parts.next != parts.end:
         level = u64_max(level, db_level_of[db_op_code(db_next_part(&parts))])

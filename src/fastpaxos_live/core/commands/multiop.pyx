@@ -3,6 +3,9 @@
 # The syntax is [IF test]... [THEN count command...]... [ELSE count command...]..., where `count` is the number of
 # words of the command that follows, its name included. A last NEEDS 1 MULTI or NEEDS 1 EXEC executes nothing: the
 # check of rights takes it for one more command.
+#
+# With PIPELINED at the end, no command runs behind one that a limit refuses. That depends on the reads, which all
+# replicas run only in a session; any other such write runs on the copies.
 
 cdef const char *RESP_LISTS[3]
 RESP_LISTS[0], RESP_LISTS[1], RESP_LISTS[2] = b"IF", b"THEN", b"ELSE"
@@ -16,6 +19,7 @@ cdef int resp_multiop(const RespRequest *q, const RespCommand *row) noexcept nog
     cdef uint32_t at = 1, parts = 0
     cdef int kind = RESP_READ, made = RESP_READ, list
     cdef RespRequest inner = q[0]
+    cdef uint8_t flags = 0
     cdef RespName word
     cdef Buf said   # by a command that needs no data, or an error
     memset(&said, 0, sizeof(said))
@@ -39,6 +43,10 @@ cdef int resp_multiop(const RespRequest *q, const RespCommand *row) noexcept nog
                 made = resp_error(&inner, REPLY_ERR_PARTS)
     while made != RESP_REPLY and at + 2 < q.argc and resp_is_need(q, at):
         at += 3
+    if made != RESP_REPLY and at + 1 == q.argc:
+        resp_option(q, at, &word)
+        if resp_is_long(&word, b"PIPELINED"):
+            flags, at = MULTIOP_PIPELINED, at + 1
     if made != RESP_REPLY and at < q.argc:
         made = resp_error(&inner, REPLY_ERR_SYNTAX)
     if made == RESP_REPLY:
@@ -46,7 +54,7 @@ cdef int resp_multiop(const RespRequest *q, const RespCommand *row) noexcept nog
         q.op.end = q.op.start + before
         buf_add(q.reply, said.data + said.start, buf_size(&said))
     else:
-        db_op_multiop(q.op.data + q.op.start + before, <uint32_t>size, counts, kind == RESP_WRITE, 0)
+        db_op_multiop(q.op.data + q.op.start + before, <uint32_t>size, counts, kind == RESP_WRITE, flags)
     buf_free(&said)
     return RESP_REPLY if kind == RESP_REPLY else RESP_NEWER   # its parts decide
 
@@ -169,8 +177,8 @@ cdef int resp_watch(const RespRequest *q, const RespCommand *row) noexcept nogil
 
 
 # Execution.
-cdef inline void db_note_failure(DbCall *call, uint32_t number, size_t before) noexcept nogil:
-    # Note that the reply after the first `before` bytes is an error.
+cdef inline bint db_note_failure(DbCall *call, uint32_t number, size_t before) noexcept nogil:
+    # Note that the reply after the first `before` bytes is an error. Return whether a limit has caused it.
     cdef Failure failure
     cdef size_t size = u64_min(buf_size(call.out) - before, sizeof(failure.error))
     memset(&failure, 0, sizeof(failure))
@@ -178,19 +186,22 @@ cdef inline void db_note_failure(DbCall *call, uint32_t number, size_t before) n
     failure.limit = refusal_limit_of(call.out.data + call.out.start + before, buf_size(call.out) - before)
     memcpy(failure.error, call.out.data + call.out.start + before, size)
     buf_add(&call.all.shared.failures, &failure, sizeof(failure))
+    return failure.limit != 0
 
 
 cdef inline bint db_is_write(const DbCall *call) noexcept nogil:
     return not READS[db_op_code(call.items - OP_BYTES)]
 
 
-cdef void db_run_part(DbCall *call, const char *part, uint32_t number, size_t first) noexcept nogil:
+cdef bint db_run_part(DbCall *call, const char *part, uint32_t number, size_t first, bint is_stopped) noexcept nogil:
     # Run an operation of a MultiOp, with its index. `first`: where the reply to the first one is. Reads run only where
-    # a client waits for them.
+    # a client waits for them. Return whether a limit has refused it.
     cdef size_t before = buf_size(call.out) if call.out != NULL else 0
     if READS[db_op_code(part)] and call.out == NULL and not PUBLISHES[db_op_code(part)]:
-        return
-    if ON_ALL_KEYS[db_op_code(part)] and buf_size(call.out) - first > HANDLED_BYTES_MAX:   # there are very long keys
+        return False
+    if is_stopped:
+        reply_text(call.out, REPLY_ERR_STOPPED)
+    elif ON_ALL_KEYS[db_op_code(part)] and buf_size(call.out) - first > HANDLED_BYTES_MAX:   # there are very long keys
         reply_text(call.out, REPLY_ERR_REPLY)
     elif VISITS[db_op_code(part)] and READS[db_op_code(part)] and before - first > 4 * HANDLED_BYTES_MAX:
         reply_text(call.out, REPLY_ERR_REPLY)   # its bound was too low
@@ -200,8 +211,7 @@ cdef void db_run_part(DbCall *call, const char *part, uint32_t number, size_t fi
         if READS[db_op_code(part)] and db_is_write(call):
             db_note_work(call.all, part)
         db_run(call.all, part, <uint64_t>call.time_ms, call.resp, call.out)
-    if call.out != NULL and call.out.data[call.out.start + before] == c'-':
-        db_note_failure(call, number, before)
+    return call.out != NULL and call.out.data[call.out.start + before] == c'-' and db_note_failure(call, number, before)
 
 
 cdef bint db_refuses(DbCall *call, Parts parts, uint32_t count, size_t before) noexcept nogil:
@@ -223,7 +233,7 @@ cdef void db_run_multiop(DbCall *call) noexcept nogil:
     # Run a MultiOp (PML 5.6): all of its tests, then the operations for their outcome.
     cdef size_t before = buf_size(call.out) if call.out != NULL else 0, first
     cdef uint32_t tests = db_op_counted(call.arg, 0), count = db_op_counted(call.arg, 1), i, _
-    cdef bint plain = call.flags & MULTIOP_PLAIN, passed = True, passes
+    cdef bint plain = call.flags & MULTIOP_PLAIN, passed = True, passes, is_stopped = False
     cdef const char *test
     cdef const char *part
     cdef uint64_t timed
@@ -261,7 +271,8 @@ cdef void db_run_multiop(DbCall *call) noexcept nogil:
     for i in range(count):
         db_prefetch_step(call.all, &ahead)
         part = db_next_part(&parts)
-        db_run_part(call, part, i, first)
+        if db_run_part(call, part, i, first, is_stopped) and call.flags & MULTIOP_PIPELINED:
+            is_stopped = True
         if call.all.lap_part != NULL and call.all.lap_part(call.all.lapper, part, db_work_of_parts(call.all) - timed):
             timed = db_work_of_parts(call.all)
 

@@ -220,6 +220,8 @@ cdef inline void request_note_needs(ReplicaState *replica, Client *c) noexcept n
         c.request.needs |= NEEDS_TRIES
     if db_op_code(request_op(c)) == OP_SESSION and not db_repeatable(request_op(c)):
         c.request.needs |= NEEDS_COPIES   # replicas would compute different replies, so the master logs its own
+    if db_op_code(request_op(c)) == OP_MULTIOP and db_is_pipelined(request_op(c)):
+        c.request.needs |= NEEDS_COPIES   # its writes depend on reads, which other replicas run only in a session
 
 
 cdef inline bint client_is_invalid(const Client *c) noexcept nogil:

@@ -410,6 +410,12 @@ cdef class Workspace:
     def restart_clock(self):
         self.deadline = 0
 
+    def renew_time(self):
+        if self.us == 999:
+            return False
+        self.us = -1
+        return True
+
     cpdef bint charge(self, uint64_t cost) noexcept:
         self.spent += cost
         if self.spent > self.cost_max:

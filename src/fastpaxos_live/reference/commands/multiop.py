@@ -3,6 +3,9 @@
 The syntax is `[IF test]... [THEN count command...]... [ELSE count command...]...`, where `count` is the number of
 words of the command that follows, its name included. A last `NEEDS 1 MULTI` or `NEEDS 1 EXEC` executes nothing: the
 check of rights takes it for one more command.
+
+With PIPELINED at the end, no command runs behind one that a limit refuses. That depends on the reads, which all
+replicas run only in a session; any other such write runs on the copies.
 """
 
 from ...codec.integer import INTEGER_MAX, parse_integer
@@ -18,9 +21,10 @@ from ...codec.ops import (
     op_places,
     op_size,
 )
+from ...codec.refusals import limit_of
 from ...codec.reply import array, integer, null_array
 from ...spec import operations as spec
-from ...spec.errors import ERR_AFFORDED, ERR_HANDLED, ERR_INSIDE, ERR_PARTS, ERR_REPLY, ERR_SYNTAX
+from ...spec.errors import ERR_AFFORDED, ERR_HANDLED, ERR_INSIDE, ERR_PARTS, ERR_REPLY, ERR_STOPPED, ERR_SYNTAX
 from ...spec.limits import DATABASES_MAX
 from ..store.created import created_hash
 from ..store.databases import Databases
@@ -64,9 +68,10 @@ def encode_multiop(request: Request) -> Encoded:
                 raise Refused(ERR_PARTS)
     while [*map(option_of, args[at : at + 1]), *map(bytes.upper, args[at + 1 : at + 3])] in _NEEDS:
         at += 3
-    if at < len(args):
+    is_pipelined = at + 1 == len(args) and option_of(args[at]) == b"PIPELINED"
+    if at + is_pipelined < len(args):
         raise Refused(ERR_SYNTAX)
-    data = op_multiop(lists[b"IF"], lists[b"THEN"], lists[b"ELSE"])
+    data = op_multiop(lists[b"IF"], lists[b"THEN"], lists[b"ELSE"], spec.MULTIOP_PIPELINED * is_pipelined)
     return Encoded(READ if is_read(op_code(data, 0)) else WRITE, data)
 
 
@@ -154,12 +159,13 @@ def run_multiop(call: Call) -> bytes:
     if call.engine.handled_bytes(call.all, chosen) > spec.HANDLED_BYTES_MAX:
         return ERR_HANDLED
     replies: list[bytes] = []
-    replied = 0
+    replied, is_stopped = 0, False
     for number, part in enumerate(chosen):
-        replies.append(_part(call, part, replied))
+        replies.append(ERR_STOPPED if is_stopped else _part(call, part, replied))
         replied += len(replies[-1])
         if call.asked and replies[-1].startswith(b"-"):
             call.all.shared.failures.append(Failure(number, replies[-1]))
+            is_stopped |= call.flags & spec.MULTIOP_PIPELINED > 0 and limit_of(replies[-1]) > 0
     return array(replies) if plain else array([array(results), array(replies)])
 
 

@@ -11,12 +11,12 @@ it becomes a hook, which runs when the batch of the outstanding requests is appl
 from collections import deque
 
 from ...codec.check import is_repeatable
-from ...codec.ops import op_code, op_has, op_level
+from ...codec.ops import is_pipelined, op_code, op_has, op_level
 from ...codec.reply import OK
 from ...interfaces import HTTP, TAPPED, TLS, Call
 from ...spec.errors import ERR_EXEC_LEVEL, ERR_LEVEL
 from ...spec.limits import OUTPUT_BYTES_MAX, WORK_ARGUMENT, WORK_CALL, WORK_HEAVY, WORK_REFUSED, WORK_REQUEST, WORK_TRY
-from ...spec.operations import OP_SESSION, PUBLISHES, SCRIPTS
+from ...spec.operations import OP_MULTIOP, OP_SESSION, PUBLISHES, SCRIPTS
 from ..commands.dispatch import COMMANDS, encode
 from ..commands.parse import BROKEN, MORE, TOO_LARGE
 from ..commands.reply_bounds import read_work, takes_long
@@ -195,6 +195,8 @@ class Requests:
         needs = NEEDS_LEVEL * (op_level(operation) > self.log.level_served())
         if op_code(operation, 0) == OP_SESSION and not is_repeatable(operation):
             needs |= NEEDS_COPIES  # replicas would compute different replies, so the master logs its own
+        if op_code(operation, 0) == OP_MULTIOP and is_pipelined(operation):
+            needs |= NEEDS_COPIES  # its writes depend on reads, which other replicas run only in a session
         return needs | NEEDS_SCRIPT * op_has(operation, SCRIPTS) | NEEDS_TRIES * may_block(operation)
 
     def _end_input(self, client: Client, last_reply: bytes) -> None:

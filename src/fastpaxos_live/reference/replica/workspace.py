@@ -232,6 +232,12 @@ class Workspace:
     def restart_clock(self) -> None:
         self._deadline = 0.0
 
+    def renew_time(self) -> bool:
+        if self._us == 999:
+            return False
+        self._us = None
+        return True
+
     def charge(self, cost: int) -> bool:
         self._spent += cost
         if self._spent > self.cost_max:
