@@ -83,7 +83,7 @@ MUTANTS = (
     ),
     Mutant(
         "end a MultiOp at a command that fails", "reference/commands/multiop",
-        "        replies.append(_part(call, part, replied))\n",
+        "        replies.append(ERR_STOPPED if is_stopped else _part(call, part, replied))\n",
         "        fails = replies[-1:] and replies[-1].startswith(b'-')\n"
         "        replies.append(replies[-1] if fails else _part(call, part, replied))\n",
         "failover",
