@@ -132,6 +132,18 @@ def test_health_checks_and_positions_are_not_shown(cell, kind, protocol):
         assert one.next()["data"] == b"m"
 
 
+def test_long_messages_resume_with_tls(tmp_path):
+    with Cell(tmp_path, 1, fsync="never", tls=True) as cell:
+        trust = {"ssl_ca_certs": cell.client(1).get_connection_kwargs()["ssl_ca_certs"]}
+        with hearing(Client, cell.ports[1], **trust) as one, hearing(AsyncClient, cell.ports[1], **trust) as other:
+            for each in one, other:
+                each.join("subscribe", "c")
+            publish(cell.client(1), long := bytes(100_000))
+            cut(cell)
+            publish(cell.client(1), long, "end")
+            assert one.until_end() == other.until_end() == [long, long]
+
+
 def test_a_later_subscription_gets_no_earlier_message(cell):
     with hearing(Client, cell.ports[1]) as one:
         one.join("subscribe", "other")

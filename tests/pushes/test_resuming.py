@@ -5,6 +5,8 @@ from tests.pushes.talking import Talking
 from tests.pushes.test_pushes import cell as cell
 from tests.pushes.test_pushes import message
 
+from fastpaxos_live.host.pushes import history
+from fastpaxos_live.spec import phrases
 from fastpaxos_live.testing import request
 
 USER = "ACL SETUSER u on >pw resetchannels +@pubsub +@connection"
@@ -90,3 +92,30 @@ def test_a_subscriber_that_leaves_a_silent_master_counts_once_and_its_neighbour_
     assert cell.ask("at follower", "PUBLISH c m") == b":2\r\n"
     cell.down.clear()  # it still has both
     cell.until(lambda: cell.hub(new).audience.totals[0] == {b"c": 3})
+
+
+def test_a_replica_says_if_it_may_still_reach_a_position(cell: Talking) -> None:
+    position = position_after(cell, "&c")
+    for epoch, is_behind in (b"\xff" * 8, True), (bytes(8), False):
+        cell.open("new", cell.follower)
+        cell[cell.follower].feed_client(cell.places["new"][1], request(b"FPL.PROXY", b"RESUME", epoch + position[8:]))
+        reply = cell.ask("new", "PING")
+        assert reply.startswith(b"-NOMESSAGES") and (phrases.BEHIND.encode() in reply) == is_behind
+
+
+def test_all_replicas_keep_messages_until_a_while_after_the_last_parcels(
+    cell: Talking, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    def keeping() -> set[bool]:
+        cell.idle()
+        return {bool(cell.hub(id).history.keepers) for id in cell.ids}
+
+    monkeypatch.setattr(history, "LINGER_S", 1.0)
+    assert keeping() == {False}
+    for _ in range(2):
+        cell.ask("at other", "FPL.PROXY RESUME")
+        assert keeping() == {True}
+        cell.ask("at other", "RESET")
+        assert keeping() == {True}
+        cell.idle(100)
+        assert keeping() == {False}

@@ -48,7 +48,7 @@ class Replicas:
     def _make(self, address: str, use: Use) -> Any:
         connect = self.state.connect_async if self._is_async else self.state.connect
         last = READWRITE if use is Use.REDIRECTED else ()  # after it, a follower answers MOVED
-        options = self.options | {"redis_connect_func": partial(connect, last=last)}
+        options: dict[str, Any] = self.options | {"redis_connect_func": partial(connect, last=last)}
         if use is Use.SUBSCRIBED:  # a channel may be silent for any time, and a cache would wrap the connection
             options = {"socket_keepalive": True} | {name: one for name, one in options.items() if "cache" not in name}
         is_unix = address.startswith(UNIX)

@@ -390,6 +390,7 @@ class AsyncPubSub(_Subscribing, redis.asyncio.client.PubSub):
                 await run_async(self._replaced(kept, pushes))
         return await response if isawaitable(response := self._response(kept)) else response
 
-    async def run(self, *, exception_handler: Any = None, **options: Any) -> None:  # type: ignore[override]
+    async def run(self, *, exception_handler: Any = None, **options: Any) -> None:
         """Do the same as redis-py. Without a handler, MessagesLost goes to that of the loop, and ends nothing."""
-        await super().run(exception_handler=exception_handler or _show_in_task, **options)
+        handler: Any = exception_handler or _show_in_task
+        await super().run(exception_handler=handler, **options)
