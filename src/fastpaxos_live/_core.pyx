@@ -76,6 +76,8 @@ cdef class Replica(LogInterface):
         self.state.clustering.needs_map = config.get("needs_map", False)
         clustering_review(&self.state)
         workspace_init(&self.state, config.get("interpreter", {}))
+        self.state.outcomes.count_max = config.get("outcomes_max", OUTCOMES_MAX)
+        self.state.outcomes.bytes_max = config.get("outcomes_bytes_max", OUTCOMES_BYTES_MAX)
         self.state.dbs.shared.feed.bytes_max = config.get("feed_bytes", FEED_BYTES)
         texts_from_config(self.log, config)
 
@@ -306,8 +308,26 @@ cdef class Replica(LogInterface):
     def ignores_replies(self, uint32_t conn) -> bool:
         return self.client(conn).ignores_replies != 0
 
-    def is_given_up(self, uint32_t conn) -> bool:
-        return deadline_is_given_up(&self.state, self.client(conn))
+    def appoint(self, uint32_t conn, uint32_t principal):
+        deadlines_appoint(&self.state, self.client(conn), self.client(principal))
+
+    def bind_client(self, uint32_t conn, bytes id not None, bint is_watched):
+        id = id.ljust(16)
+        proxied_bind(&self.state, self.client(conn), id, is_watched)
+
+    def outcome(self, bytes id not None):
+        cdef const Outcome *one = outcomes_find(&self.state, <const char *>id) if len(id) == 16 else NULL
+        if one == NULL:
+            return None
+        replies = one.replies.data[:one.replies.end] if one.replies.end else b""
+        return interfaces.Outcome(one.step, one.first, one.end, replies)
+
+    def settling(self):
+        cdef ReplicaState *replica = &self.state
+        return interfaces.Settling(
+            replica.opened if replica_serving(replica) and not replica.stopping else 0, log_applied(&replica.log),
+            log_proposed(&replica.log), u64_max(replica.loaded, replica.outcomes.horizon),
+            replica.open.opened_us if replica.open.has_steps else 0)
 
     def count_watched(self, uint32_t conn) -> int:
         return self.client(conn).queue.watching

@@ -232,6 +232,22 @@ def test_requests_that_are_refused_for_their_form_show_no_password(served: Serve
         assert b"public" in shown and b"sesame" not in shown
 
 
+@pytest.mark.parametrize(("sent", "shown"), [
+    ("INCR n", "INCR n"),
+    ("FPL.MULTIOP THEN 2 INCR n THEN 2 GET n", "MULTI ; INCR n ; GET n ; EXEC"),
+    ("FPL.MULTIOP THEN 2 INCR n THEN 2 GET n PIPELINED", "INCR n ; GET n"),
+    ("FPL.MULTIOP IF ABSENT n THEN 2 INCR n", "FPL.MULTIOP IF ABSENT n THEN 2 INCR n"),
+    ("FPL.MULTIOP THEN 2 INCR n ELSE 2 GET n", "FPL.MULTIOP THEN 2 INCR n ELSE 2 GET n"),
+])
+def test_a_monitor_sees_the_commands_of_sessions(served: Served, sent, shown) -> None:
+    monitor, client = at_master(served), at_master(served)
+    session = client.ask("FPL.SESSION OPEN").split()[-1].decode().lstrip("+")
+    assert monitor.ask("MONITOR") == OK
+    assert b":1\r\n" in client.ask(f"FPL.SESSION {session} 1 {sent}")
+    lines = monitor.read().decode().splitlines()
+    assert " ; ".join(line.split("] ")[1].replace('"', "") for line in lines) == shown
+
+
 def test_a_monitor_keeps_its_protocol_when_it_subscribes(served: Served) -> None:
     monitor = at_master(served)
     assert monitor.ask("HELLO 3 ; MONITOR").endswith(OK)

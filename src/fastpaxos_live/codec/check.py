@@ -5,11 +5,22 @@ The command groups validate the rest of their operations, with the functions in 
 
 from collections.abc import Callable, Mapping
 
-from ..spec.formats import ITEM_BYTES, OP_BYTES, VALUE_BYTES, ItemHead, OperationHead, packing
+from ..spec.formats import (
+    ITEM_BYTES,
+    MARKED_READ,
+    OP_BYTES,
+    PROXY_RECORD_BYTES,
+    VALUE_BYTES,
+    ItemHead,
+    OperationHead,
+    ProxyRecord,
+    packing,
+)
 from ..spec.limits import DATABASES_MAX
 from ..spec.operations import (
     CONTAINERS,
     ENDS_ENTRY,
+    IN_MARKS,
     IN_SESSION,
     LEAST,
     MANY_PARTS_MAX,
@@ -33,6 +44,7 @@ Checks = Mapping[int, Callable[[Operation], bool]]
 
 _HEADER = packing(OperationHead)
 _ITEM = packing(ItemHead)
+_STEP = packing(ProxyRecord)
 
 
 def operations_are_sound(value: bytes, count: int, checks: Checks | None = None) -> bool:
@@ -40,13 +52,21 @@ def operations_are_sound(value: bytes, count: int, checks: Checks | None = None)
     at = VALUE_BYTES
     while at < len(value):
         if not count:
-            return sound_size(value, at, ENDS_ENTRY, {}) == len(value) - at
+            is_framed = sound_size(value, at, ENDS_ENTRY, {}) == len(value) - at
+            return is_framed and all(_mark_is_sound(*item, checks or {}) for item in op_decode(value, at).items)
         size = sound_size(value, at, WRITES, checks or {})
         if not size:
             return False
         at += size
         count -= 1
     return not count
+
+
+def _mark_is_sound(key: bytes, value: bytes, checks: Checks) -> bool:
+    if len(key) != PROXY_RECORD_BYTES:
+        return True
+    *_, kind, resp = _STEP.unpack(key)
+    return resp in (2, 3) and (kind != MARKED_READ or 0 < len(value) == sound_size(value, 0, IN_MARKS, checks))
 
 
 def sound_size(data: bytes, at: int, allowed: set[int], checks: Checks) -> int:

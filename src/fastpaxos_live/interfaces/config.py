@@ -41,6 +41,8 @@ class Config(TypedDict, total=False):
     memory_bytes_max: int  # memory for the store (absent or 0: no limit)
     needs_map: bool  # without the map of a cluster it serves no keys (absent: it does)
     eviction: int  # the policy until `choose_eviction`, for revision 0 (absent: none)
+    outcomes_max: int  # proxied connections whose last step is kept (absent: OUTCOMES_MAX)
+    outcomes_bytes_max: int  # of their replies (absent: OUTCOMES_BYTES_MAX)
     feed_bytes: int  # memory for the latest changes of keys (absent: FEED_BYTES)
     work_max: int  # work for requests in the feeds of a turn, and again for each queue of `turn` (absent: WORK_MAX)
     relief_bytes: int  # of a full log, that only deletions and reads may use (absent: 0)

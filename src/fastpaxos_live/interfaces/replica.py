@@ -210,6 +210,21 @@ class ClientInfo(NamedTuple):
     queued: int  # commands since MULTI; -1 outside of a transaction
 
 
+class Outcome(NamedTuple):
+    step: int
+    first: int  # the replies of the requests before this one are lost
+    end: int  # so many requests of the step are done
+    replies: bytes
+
+
+class Settling(NamedTuple):
+    opened: int  # the number of the epoch that this replica serves; 0: it is no master, or is stopping
+    applied: int
+    proposed: int
+    horizon: int  # the outcomes have all marks after this instance
+    unsealed: int  # changes when the open batch is proposed or dropped; 0: it has no marks of steps
+
+
 class Progress(NamedTuple):
     """The part of `Status` that is cheap enough to ask for after every turn."""
 
@@ -425,8 +440,20 @@ class ReplicaDriver(LogInterface, ReplicaTools, ReplicaCluster, Protocol):
     def ignores_replies(self, conn: int) -> bool:
         """Return whether a client has turned its replies off, or has skipped one and got none since."""
 
-    def is_given_up(self, conn: int) -> bool:
-        """Return whether a client has hung up in an outage or a stall, so that no write of it may begin."""
+    def appoint(self, conn: int, principal: int) -> None:
+        """Note that a connection of the driver writes for a client: if that gives up, no such write may begin."""
+
+    def bind_client(self, conn: int, id: bytes, is_watched: bool) -> None:
+        """Tie a connection to the present mastership, and mark its steps with these 16 bytes (replica/proxied.py).
+
+        `is_watched`: its next EXEC fails, as if a watched key had changed.
+        """
+
+    def outcome(self, id: bytes) -> Outcome | None:
+        """Return what the applied entries have of the last marked step of a bound connection."""
+
+    def settling(self) -> Settling:
+        """Return the facts that decide whether such an outcome is final."""
 
     def count_watched(self, conn: int) -> int:
         """Return the number of keys that a connection watches at this replica."""

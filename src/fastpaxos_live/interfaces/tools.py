@@ -106,5 +106,5 @@ class ReplicaTools(Protocol):
 
         If a try is under way and takes something, the client gets that instead. A turn must follow. UNBLOCK_HUNG_UP
         reports the client's FIN: the connection ends as soon as this request, or a later one, has to wait. It must
-        come before the requests that have arrived with it, since these may be given up (`is_given_up`).
+        come before the requests that have arrived with it, since these may be given up.
         """

@@ -36,6 +36,7 @@ class Client:
     redirect: bool = False  # the client knows clusters, so it gets MOVED
     readonly: bool = False
     is_proxied: bool = False  # a proxy has opened it, so it sees one Redis without replicas; RESET keeps this
+    bound_as: bytes = b""  # the id of FPL.PROXY BIND
     muted: bool = False  # since CLIENT REPLY OFF
     ends: bool = False  # the connection is closed after the next reply
     login: int = LOGIN_ANONYMOUS
@@ -80,6 +81,7 @@ class Clients:
         """`own` is the id of this replica, and `local` its address for clients."""
         self.by_conn: dict[int, Client] = {}
         self.by_id: dict[int, Client] = {}  # in ascending order; a connection that was killed is no longer here
+        self.bound: dict[bytes, Client] = {}  # by `bound_as`
         self.local = local
         self._replica = replica
         self._runtime = runtime
@@ -115,6 +117,7 @@ class Clients:
 
     def _end(self, client: Client) -> None:
         self.by_id.pop(client.id, None)
+        self.bound.pop(client.bound_as, None)
         client.is_open = False
         if client.task is not None:
             client.task.cancel()

@@ -195,7 +195,7 @@ class Service:
             self._config_commands,
             WaitCommands(replica, runtime, cell, self.settings, self.copies, self.syncs),
             SentinelCommands(replica, runtime, cell, self.sentinel, messages),
-            ProxyCommands(host.context, cell, self.hub, self.sentinel, self.access),
+            ProxyCommands(host.context, cell, clients, self.hub, self.sentinel, self.access),
             UserCommands(runtime, system, cell, self.access, self.table),
             ClusterCommands(replica, cell, clients, self.agent),
             MemberCommands(host.context, cell),
@@ -290,6 +290,7 @@ class Service:
         """Mark the newest connection as one from the replica to itself, and give it `login`."""
         if (client := self.clients.newest()) is not None:
             self._host.context.replica.set_login(client.conn, login, True)
+            self.table.adopt(client.conn)
 
     def on_close(self, conn: int) -> None:
         """Forget a connection that is gone, and cancel its request."""

@@ -11,6 +11,7 @@ from .types import GROUPS as _OF_TYPES
 
 GROUPS: dict[str, list[Command]] = {}
 
+OF_PROXY = "noscript no_multi no_auth skip_slowlog"  # the id is the right
 CONDITIONS = "IFEQ value|IFNE value|IFDEQ digest|IFDNE digest"
 GROUPS["string"] = [
     Command(
@@ -390,11 +391,17 @@ GROUPS["server"] = [
     container(
         "fpl.proxy", "0.8.0", "Serves `fastpaxos-live proxy`.",
         Command(
-            "master", "", "noscript no_multi skip_slowlog", "0.8.0", "Describes the master, and pushes each change.",
+            "bind", "id term [WATCHED]", OF_PROXY, "0.9.0", "Ties the connection to one mastership, and marks its steps.",
             acl="@connection"),
+        Command(
+            "master", "[level]", "noscript no_multi skip_slowlog", "0.8.0",
+            "Describes the master, and pushes each change.", acl="@connection"),
         Command(
             "resume", "[position]", "noscript no_multi skip_slowlog", "0.8.0",
             "Gives pushes a position, or begins with the messages after one.", acl="@pubsub"),
+        Command(
+            "settle", "id term step:integer since:integer", OF_PROXY, "0.9.0",
+            "Ends a bound connection, and returns the replies that its last step has had.", acl="@connection"),
         help_since="0.8.0"),
     container(
         "fpl.tunnel", "0.5.0", "Leads a tool that reaches only this port to another port of the cell.",

@@ -116,6 +116,7 @@ ERR_EARLIER = b"-ERR nothing was done: this session has had a later request\r\n"
 ERR_OTHER_RESP = b"-ERR this was done, but its reply is in another version of RESP\r\n"
 _NOT_KEPT = refusal("sessions", b"-ERR this was done, but its reply is too long to be repeated: at most %d bytes\r\n")
 ERR_NOT_KEPT, ERR_NOT_SHORT = _NOT_KEPT % SESSION_REPLY_BYTES_MAX, _NOT_KEPT % SESSION_SHORT_BYTES_MAX
+ERR_REPLY_LOST = b"-ERR this was done, but a failover has lost its reply\r\n"
 ERR_CALL = refusal(
     "arguments", b"-ERR this command takes at most %d arguments of %d bytes in all\r\n"
 ) % (CALL_ARGUMENTS_MAX, CALL_BYTES_MAX)

@@ -305,6 +305,9 @@ MEMBER_BYTES = 16
 STREAM_RECORD_BYTES = 16
 LOGIN_PAIR_BYTES = 16
 MARK_BYTES = 32
+PROXY_RECORD_BYTES = 40
+STEPS_TAG = 0x9D5E_7F3A_C1B8_2646  # the value of the last item of marks that have a ProxyRecord: no walk must find them
+MARKED_WRITES, MARKED_READ, MARKED_REPLIES = range(3)  # the kinds of a ProxyRecord
 FOUNDING_BYTES = 8
 HASH_RECORD_BYTES = 16
 HORIZON_BYTES = 8
@@ -477,6 +480,28 @@ class MarkRecord:
     writes: u32
     """that many requests follow each other, with one operation each; 0: it is a script, and the value of the item is
     its reply, or empty if that is too long or, below level 8, the script has published"""
+
+
+class ProxyRecord:
+    """Which requests of a proxy's step are in a log entry: the key of an item of the operation MARKS, from level 9 on."""
+
+    id: u64
+    """of the connection, from FPL.PROXY BIND"""
+    id_rest: u64
+    """its other 8 bytes"""
+    step: u64
+    """from FPL.PROXY STEP"""
+    position: u32
+    """how many requests of the step come before"""
+    at: u32
+    """offset of the operation in the value that is its first one, or follows it"""
+    count: u32
+    """of requests"""
+    kind: u16
+    """0 writes, with one operation each; 1 a read, which is the value of the item; 2 requests whose replies are that
+    value"""
+    resp: u16
+    """the version of the replies"""
 
 
 class PositionRecord:

@@ -105,3 +105,5 @@ LEVEL_PIPELINED = 9
 """a MultiOp may be PIPELINED: it stops at an error that is declared with `refusal`, so those of operations are fixed"""
 LEVEL_KEPT_REPLIES = 9
 """while the sessions take more than SESSIONS_BYTES_MAX, they keep only short replies in the state"""
+LEVEL_STEPS = 9
+"""entries mark the steps of proxies, and each full replica keeps their replies"""

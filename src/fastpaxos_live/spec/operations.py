@@ -117,7 +117,7 @@ OP_PUBLISH = row(58, READS, KEYLESS, VARYING, PUBLISHES, level=2)
 
 # connection
 OP_LITERAL = row(74, READS, KEYLESS, bound="literal")
-# Only at the end of a log entry: the key of each item is a MarkRecord.
+# Only at the end of a log entry: the key of each item is a MarkRecord or a ProxyRecord.
 OP_MARKS = row(57, READS, KEYLESS, SEVERAL_ITEMS, level=3, run="literal", bound="literal")
 
 globals().update(_OF_TYPES)
@@ -133,6 +133,7 @@ CONTAINERS = MULTIOPS | {OP_SESSION}
 ENDS_ENTRY = {OP_MARKS}
 OF_HOST = {OP_CLUSTER, OP_CLOCK}  # no request encodes them: they end a batch
 PARTS = (READS | WRITES) - CONTAINERS - SESSIONS - TESTS - ENDS_ENTRY - OF_HOST  # in the two lists of a MultiOp
+IN_MARKS = PARTS & READS | {OP_MULTIOP_RO}
 IN_SESSION = WRITES - SESSIONS - OF_HOST
 # What may use the last part of a full log (LEFT_BY_WRITES). A session's requests count as what they contain.
 FLUSHES = {OP_FLUSH}
@@ -168,6 +169,10 @@ STORES_FIRST = COPIES & storing_first()  # the others of COPIES and MOVES give t
 # After these a collection may have more members.
 GAINS = (ON_MEMBERS & (NEEDS_MEMORY | MOVES)) | REGROUPS | {OP_COPY, OP_RENAME, OP_MOVE}
 GIVES_VALUE |= VISITS
+# These writes visit many members, but only reply with a number or an id.
+GIVES_NUMBER = STORES_FIRST | {
+    _OF_TYPES[f"OP_{name}"]
+    for name in "LINSERT LREM ZREMRANGE XGROUP_DELCONSUMER XADD_REFS XTRIM_REFS XNACK GEORADIUSSTORE SORTSTORE".split()}
 TAKES_LONG |= {opcode for opcode in ON_MEMBERS & VISITS & READS if FUNCTIONS["visits"][opcode] not in ("one", "words")}
 GROWS = LENGTHENS | GAINS
 MAKES_REAL = {OP_INCRBYFLOAT, OP_INCREXFLOAT}  # its value may be longer than the operation, up to REAL_BYTES_MAX

@@ -239,3 +239,19 @@ def test_a_long_pipeline_waits_after_a_stall_for_the_fin_that_may_be_behind_it(c
         cell.until(lambda: cell.replies[me] == OK * 101, 1_000_000)
         hang_up(cell, me, b"SET k last")
         assert ended(cell, me) == OK * 102
+
+
+@pytest.mark.parametrize("is_appointed_first", [False, True])
+def test_a_connection_that_writes_for_a_client_is_given_up_with_it(core: str, where: str, is_appointed_first) -> None:
+    cell = started(core)
+    me, principal = cell.place(where), CLIENT + 1
+    cell.replicas[me].open_client(principal)
+    if is_appointed_first:
+        cell.replicas[me].appoint(CLIENT, principal)
+    with stall(cell, me):
+        serve_elsewhere(cell, me)
+    cell.replicas[me].unblock_client(principal, UNBLOCK_HUNG_UP)
+    cell.until(lambda: not cell.replicas[me].status()["serving"] and cell.replicas[me].status()["master"])
+    if not is_appointed_first:
+        cell.replicas[me].appoint(CLIENT, principal)
+    assert cell.ask(me, b"SET k old") == GIVEN_UP and is_untouched(cell, me)

@@ -105,7 +105,7 @@ cdef void replica_client_end(ReplicaState *replica, uint32_t conn) noexcept nogi
 cdef void replica_client_close(ReplicaState *replica, uint32_t conn) noexcept nogil:
     cdef Client *c = replica.clients.items[conn]
     expect(c != NULL and replica.clients_count > 0, b"only an open connection can be closed")
-    deadlines_forget(replica, c)
+    deadlines_note_closed(replica, c)
     forward_hang_up(replica, c)
     replica_forget(replica, c)
     clients_set(&replica.clients, conn, NULL)

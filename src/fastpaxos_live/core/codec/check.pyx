@@ -8,7 +8,7 @@ cdef bint db_operations_are_sound(const char *at, size_t left, uint32_t count) n
     cdef size_t size
     while left:
         if not count:
-            return db_framed_size(at, left, ENDS_ENTRY) == left
+            return db_framed_size(at, left, ENDS_ENTRY) == left and db_marks_are_sound(at + OP_BYTES, at + left)
         size = db_framed_size(at, left, WRITES)
         if not size or not db_content_is_sound(at):
             return False
@@ -16,6 +16,21 @@ cdef bint db_operations_are_sound(const char *at, size_t left, uint32_t count) n
         left -= size
         count -= 1
     return not count
+
+
+cdef bint db_marks_are_sound(const char *at, const char *end) noexcept nogil:
+    cdef ProxyRecord mark
+    cdef Item item
+    while at < end:
+        at = db_item(at, &item)
+        if item.key_size != PROXY_RECORD_BYTES:
+            continue
+        memcpy(&mark, item.key, PROXY_RECORD_BYTES)
+        if mark.resp != 2 and mark.resp != 3:
+            return False
+        if mark.kind == MARKED_READ and not 0 < item.value_size == db_sound_size(item.value, item.value_size, IN_MARKS):
+            return False
+    return True
 
 
 cdef size_t db_sound_size(const char *op, size_t left, const uint8_t *allowed) noexcept nogil:

@@ -75,7 +75,7 @@ cdef uint64_t db_giving_bound(Databases *all, const char *op, const Growths *gro
         work = REPLY_SHORT + <uint64_t>LOOKUP_BYTES * db_op_count(op) + db_members_handled(all, op, 1, growths)
     else:
         work = db_reply_bound(all, op, growths)
-    reply[0] = db_short_parts_bound(op) or work
+    reply[0] = <uint64_t>REPLY_SHORT if GIVES_NUMBER[db_op_code(op)] else db_short_parts_bound(op) or work
     return work
 
 

@@ -319,9 +319,12 @@ cdef inline void batch_append(ReplicaState *replica, Client *c, const WriteBound
     if client_is_exec(c):
         watch_renew(replica, b.body.data + b.body.end - size, buf_size(&b.body) - size, False)
     replica_note_growth(replica, c)
-    if c.peer and c.stream.number:
-        marks_note_write(b, c, buf_size(&b.body) - size)
     batch_hook(b, WRITE_HOOK, c, c.request.command, c.request.data.data + size, request_size(c) - size)
+    if c.peer | c.is_bound:
+        if c.is_bound:
+            proxied_mark_write(b, c, buf_size(&b.body) - size)
+        elif c.stream.number:
+            marks_note_write(b, c, buf_size(&b.body) - size)
 
 
 cdef bint admit_costly(ReplicaState *replica, Client *c) noexcept nogil:
@@ -553,8 +556,6 @@ cdef bint admit_deferred_read(ReplicaState *replica, Client *c, Batch *b, int ki
     # Defer a read until this batch is applied, if the limits of both the client and the batch allow for its reply.
     cdef uint64_t bound
     debug_expect(request_size(c) > 0, b"a read must have an operation")
-    if c.hooked_reads == HOOKED_READS_MAX:
-        return False
     if c.request.reply_bound and batch_lacks_space(b, c.request.reply_bound, c.request.waiting_since):
         return False   # judged by the last attempt's bound, which is costly to compute again
     bound = replica_reply_bound(replica, c) + request_size(c)
@@ -563,13 +564,14 @@ cdef bint admit_deferred_read(ReplicaState *replica, Client *c, Batch *b, int ki
     if not batch_reserve(b, bound, c.request.waiting_since):
         c.request.reply_bound = bound
         return False
-    c.hooked_reads += 1
     c.hooked_bytes += bound
     if not buf_size(&b.hooks):
         b.opened_us = replica.now
     batch_hook(b, kind, c, c.request.command, request_op(c), request_size(c))
     if client_is_exec(c):
         watch_renew(replica, b.extra.data + b.extra.end - request_size(c), buf_size(&replica.open.body), False)
+    if db_unlikely(kind == MARKED_READ_HOOK):
+        proxied_mark_read(b, c, b.extra.data + b.extra.end - request_size(c))
     return True
 
 

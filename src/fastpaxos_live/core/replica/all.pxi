@@ -34,6 +34,7 @@ include "messages.pyx"
 include "stranded.pyx"
 include "deadlines.pyx"
 include "resuming.pyx"
+include "outcomes.pyx"
 include "eviction.pyx"
 include "clustering.pyx"
 include "local.pyx"
@@ -44,6 +45,7 @@ include "replies.pyx"
 
 # Unit: execute
 include "marks.pyx"
+include "proxied.pyx"
 include "batch.pyx"
 
 # Unit: forwarding

@@ -144,7 +144,7 @@ cdef bint replica_seal(ReplicaState *replica) noexcept nogil:
         # Writes wait until the bound of the clock's lag is applied: a master that takes them over must know that bound.
         return False
     flying = log_in_flight(&replica.log, &size)
-    if flying and size + buf_size(&b.body) + steps > FLIGHT_BYTES_MAX:
+    if flying and size + batch_size(b) + steps > FLIGHT_BYTES_MAX:
         return False
     is_sparing = replica.now < replica.spares_until or size >= PACED_BYTES_MAX
     opens_at = log_window_opens_at(
@@ -298,7 +298,7 @@ cdef void replica_deliver(void *self, uint64_t instance, const char *value, size
         else:
             db_prefetch_begin(&replica.dbs, &ahead, value + at, value + size)
             replica.dbs.publish = messages_take_logged
-            if replica.resuming.origin:
+            if replica.resuming.origin or xx_u64(value + size - 8) == STEPS_TAG:
                 at = <size_t>(marks_apply(replica, &ahead, value, size) - value)
             while at < size:
                 db_run_next(&replica.dbs, &ahead, value + at, replica.time_ms, 2, NULL)
@@ -308,6 +308,8 @@ cdef void replica_deliver(void *self, uint64_t instance, const char *value, size
     elif replica.dbs.level >= LEVEL_PRIMARY_ORDER:   # a no-op or stale batch may displace one that later batches need
         replica.dbs.shared.epoch += 1
     db_expire_fields(&replica.dbs)
+    if replica.outcomes.count:
+        outcomes_end_entry(&replica.outcomes, replica.time_ms)
     if b != NULL:
         if not done:
             replica_fail(replica, b)
@@ -318,15 +320,19 @@ cdef void replica_deliver(void *self, uint64_t instance, const char *value, size
     if replica.comparing.questions:
         compare_answer(replica, instance)
     if replica.dbs.has_new_users:
-        replica.local.syncs = False   # the settings stored with the users may have changed the fsync policy
-        access_load(replica)
-        pushes_note_users(replica)
-        blocking_on_users(replica)
-        resuming_on_users(replica)
+        replica_note_users(replica)
     if replica.dbs.shared.cluster.has_news:
         replica.dbs.shared.cluster.has_news = False
         clustering_review(replica)
         pushes_note_cluster(replica)
+
+
+cdef void replica_note_users(ReplicaState *replica) noexcept nogil:
+    replica.local.syncs = False   # the settings stored with the users may have changed the fsync policy
+    access_load(replica)
+    pushes_note_users(replica)
+    blocking_on_users(replica)
+    resuming_on_users(replica)
 
 
 cdef void replica_apply_at_witness(ReplicaState *replica, const char *op, const char *end) noexcept nogil:
@@ -401,6 +407,8 @@ cdef void replica_apply_with_hooks(ReplicaState *replica, const char *value, siz
     cdef DbPrefetch ahead
     cdef uint64_t handled = replica.dbs.handled
     db_prefetch_begin(&replica.dbs, &ahead, value + at, value + size)
+    if b.has_steps:
+        replica.outcomes.next, replica.outcomes.end = marks_find(value, size), value + size
     for i in range(batch_hook_count(b)):
         hook = &batch_hooks(b)[i]
         c = hook.client
@@ -428,6 +436,8 @@ cdef void replica_apply_with_hooks(ReplicaState *replica, const char *value, siz
         elif hook.kind == SCRIPT_HOOK:
             c.round = 0
             at = scripts_apply(replica, hook, b.extra.data + hook.offset, &ahead, value, at)
+        elif hook.kind >= MARKED_WRITE_HOOK:
+            at += replica_apply_marked(replica, hook, b.extra.data + hook.offset, &ahead, value + at)
         elif not replica_serving(replica) and (
             hook.kind == LATE_READ_HOOK or db_op_has(b.extra.data + hook.offset, PUBLISHES)
         ):
@@ -438,10 +448,43 @@ cdef void replica_apply_with_hooks(ReplicaState *replica, const char *value, siz
                 hook.kind == LATE_READ_HOOK)
         client_reply_done(replica, c)
         replica_lap_applied(replica, hook.command, &handled)
+    if b.has_steps:
+        outcomes_seek(replica)
     for _ in range((b.evicted_bytes > 0) + b.steps):
         expect(at < size and KEYLESS[db_op_code(value + at)], b"the master's own operations follow those of clients")
         db_run_next(&replica.dbs, &ahead, value + at, replica.time_ms, 2, NULL)
         at += db_op_size(value + at)
+
+
+cdef inline size_t replica_apply_marked(
+    ReplicaState *replica, const Hook *hook, const char *data, DbPrefetch *ahead, const char *write
+) noexcept nogil:
+    # Run the next marked request, as each replica does, and send its reply. Return the size of its write, or 0.
+    cdef Client *c = hook.client
+    cdef bint is_read = hook.kind == MARKED_READ_HOOK
+    cdef const char *op = data if is_read else write
+    cdef size_t parts_at = db_op_size(op) if is_read else 0, before = buf_size(&c.output)
+    cdef Buf *output = client_begin_reply(c)
+    cdef Text reply
+    c.round = 0
+    outcomes_seek(replica)
+    if db_unlikely(c.marks) and output != NULL:
+        pushes_take_changes(replica, NOBODY_ID)
+    reply = outcomes_run(replica, ahead, op)
+    if output == NULL:
+        buf_clear(&replica.dbs.shared.failures)
+    else:
+        replica.reads += is_read
+        buf_add(output, reply.at, reply.size)
+        if db_unlikely(c.marks):
+            pushes_note_operation(replica, c, op, True)
+        count_reply(&replica.counts, output, before, hook.command)
+        client_note_exec_reply(c, reply.size, 1)
+        if buf_size(&replica.dbs.shared.failures):
+            count_failures(&replica.counts, &replica.dbs.shared.failures, data + parts_at, hook.size - parts_at)
+        if db_unlikely(c.waiter != NULL):
+            blocking_take_output(replica, c, before)
+    return 0 if is_read else db_op_size(op)
 
 
 cdef inline void client_reply_done(ReplicaState *replica, Client *c) noexcept nogil:
@@ -470,6 +513,8 @@ cdef void replica_fail(ReplicaState *replica, Batch *b) noexcept nogil:
     cdef Hook *hooks = batch_hooks(b)
     cdef size_t i, size
     cdef const char *reply
+    if replica_close_bound(replica, b):
+        replica_fail_open(replica, MASTER_CHANGED)   # the marks of a step must have no gap
     for i in range(batch_hook_count(b)):
         reply = hook_error(replica, b, &hooks[i], MASTER_CHANGED, &size)
         client_write(hooks[i].client, reply, size)
@@ -485,6 +530,7 @@ cdef void replica_fail_open(ReplicaState *replica, int reason) noexcept nogil:
     cdef size_t i, size, count = batch_hook_count(b)
     cdef const char *reply
     replica.open = batch_new()
+    replica_close_bound(replica, b)
     for i in range(SLOTS):
         if replica.in_flight[i] != NULL and (last == NULL or last.instance < replica.in_flight[i].instance):
             last = replica.in_flight[i]

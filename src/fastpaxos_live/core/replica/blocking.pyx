@@ -73,10 +73,15 @@ cdef bint blocking_step(ReplicaState *replica, Client *c, Waiter *w) noexcept no
         return blocking_release(replica, c, w)
     if w.state == WAITER_TRYING or w.state == WAITER_ANSWERED:
         return True   # nothing is outstanding, so the try has had a reply, or an error in its place
-    if w.ending == UNBLOCK_CLOSE and c.writes:   # in silence, its pipeline would be sent again
+    if c.is_bound and w.is_blocked:
+        proxied_tell_waiting(replica, c, w)
+    # In silence, its pipeline would be sent again. A proxy must not get the refusal of a replica that stops.
+    if (w.ending == UNBLOCK_CLOSE and c.writes) or (replica.stopping and c.is_bound):
         replica_close(replica, c, CLOSED)
         return False
     if w.ending == UNBLOCK_CLOSE or (w.is_blocked and c.has_hung_up):
+        if c.is_bound and c.has_hung_up:
+            replica_push(replica, c, CUT_PUSH, strlen(CUT_PUSH))   # so its proxy need not settle it
         blocking_drop(replica, c)
         connection_finish(c)   # later requests might take elements for a client that is gone, too
         client_touch(replica, c)

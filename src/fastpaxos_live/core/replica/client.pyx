@@ -7,6 +7,8 @@ cdef enum HookKind:
     LATE_READ_HOOK  # came after its batch was sealed
     LITERAL_HOOK
     SCRIPT_HOOK     # its data has the length of the script's writes, in four bytes, and its reply
+    MARKED_WRITE_HOOK  # as WRITE_HOOK, for the next request of a ProxyRecord
+    MARKED_READ_HOOK   # as READ_HOOK, likewise
 
 cdef enum Listed:   # bits of Client.lists
     IN_READY = 1
@@ -21,6 +23,7 @@ cdef enum Needs:        # bits of Request.needs: the stages that a read or write
     NEEDS_OUTCOME = 8   # it is a transaction whose outcome decides on late notes, or on the next request's database
     NEEDS_COPIES = 16   # its bounds are too high for the log to take it as it is, so it runs as a script does
     NEEDS_LONG_STEP = 32  # it has exceeded the budget of an ordinary step there
+    NEEDS_MARK = 64     # it is a read that publishes, on a bound connection, so it must be logged
 
 cdef enum Waits:   # what lets a request go on
     WAITS_REPLIES  # the replies to earlier requests, if it waits at all
@@ -54,7 +57,9 @@ cdef struct Batch:        # the operations of one log entry, and the clients tha
     uint32_t steps          # of a cluster, which come last
     Buf marks             # the items of its OP_MARKS
     uint32_t mark_count
-    size_t last_mark_at   # the offset of the last MarkRecord
+    size_t last_mark_at   # the offset of the last MarkRecord or ProxyRecord
+    size_t last_mark_size  # which tells them apart
+    bint has_steps        # some of its marks are those of proxies
     size_t marked_until   # the end of the last write that has a mark
 
 cdef struct Answers:     # batches applied here and not read yet, for profiles
@@ -130,6 +135,17 @@ cdef struct Forwarding:
     uint8_t is_tracked       # at the master: the origin wants the keys that scripts read (undeclared.pyx)
     uint8_t owes_keys        # some have found the channel full
 
+cdef struct Step:          # the present step of a connection that a proxy has bound (proxied.pyx)
+    uint64_t id[2]
+    uint64_t opened        # the number of the epoch with which the connection ends
+    uint64_t number
+    uint64_t count         # of its first requests, which end with its last write
+    uint64_t parsed        # requests; the last one is the current one
+    uint64_t covered       # the first requests, which have marks or are in `known`
+    Buf known              # the replies of the last of these, which have no mark yet
+    uint32_t known_count
+    bint is_cut            # its further requests are discarded
+
 cdef struct Request:        # what passes the stages of requests.pyx
     size_t consume          # its bytes at the head of the client's input
     uint16_t command        # as numbered by resp_encode
@@ -160,6 +176,7 @@ cdef struct Client:         # a connection to this replica, or one that a peer f
     uint8_t receiving       # of its input: may more come?
     uint8_t transaction     # of MULTI
     uint8_t hearing         # of CLIENT REPLY
+    uint8_t is_bound        # by a proxy
     uint8_t lists           # the lists that it is in, as bits of Listed
     bint redirect           # it asked for MOVED
     bint readonly           # it wants no MOVED for reads
@@ -206,7 +223,6 @@ cdef struct Client:         # a connection to this replica, or one that a peer f
     size_t unmuted          # under CLIENT REPLY OFF or SKIP: the first bytes of `output`, which are still to be sent
     uint64_t omitted        # bytes of replies that CLIENT REPLY has discarded so far
     uint32_t pending        # hooks that have not run yet
-    uint32_t hooked_reads   # reads hooked since the last time without hooks
     uint64_t hooked_bytes   # upper bound of the hooks' replies, without those of writes that return no value
     Batch *batch            # the one with its last hook
     # Its held replies (held.pyx).
@@ -227,6 +243,7 @@ cdef struct Client:         # a connection to this replica, or one that a peer f
     uint32_t unknowns_owed  # the number of -UNKNOWN replies among them
     uint32_t untried        # that of -TRYAGAIN replies, which follow
     uint8_t told_reason
+    Step step               # if it is bound
     # For replica_check.
     uint32_t hooked         # its hooks
     uint32_t places         # its entries in lists
@@ -379,7 +396,7 @@ cdef inline uint64_t client_bytes(const Client *c) noexcept nogil:
     # Return the bytes buffered for the client. Both cores compute the same number.
     cdef uint64_t bytes = buf_size(&c.input) + buf_size(&c.output) + buf_size(&c.stream.outbox)
     bytes += buf_size(&c.queue.op) + buf_size(&c.queue.commands) + buf_size(&c.queue.watched) + buf_size(&c.queue.late)
-    bytes += buf_size(&c.held)
+    bytes += buf_size(&c.held) + c.step.known.end
     bytes += buf_size(&c.queue.recalled) + buf_size(&c.pushes) + buf_size(&c.stream.kept) + buf_size(&c.stream.own)
     if c.parser.left or c.request.kind != RESP_NOTHING or c.connection == CONNECTION_CALLING:
         bytes += <uint64_t>ARGUMENT_BYTES * c.parser.argc
@@ -450,6 +467,7 @@ cdef void client_empty(Client *c) noexcept nogil:
     resp_free(&c.parser)
     buf_leave(&c.output)
     buf_leave(&c.held)
+    buf_leave(&c.step.known)
 
 
 cdef inline void client_unref(Client *c) noexcept nogil:

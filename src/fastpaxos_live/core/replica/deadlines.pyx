@@ -23,6 +23,8 @@ cdef struct Deadlines:
     uint64_t doubted_in    # what such a client gets as its `doubted_in`
     uint32_t doubted       # the number of open connections that are
     bint has_trials        # some of them may not have hung up
+    Client *agent          # a connection of the driver, which writes for
+    Client *principal      # this client; NULL once either is closed
 
 
 cdef inline bint deadline_has_passed(ReplicaState *replica, Client *c, uint64_t since) noexcept nogil:
@@ -174,6 +176,28 @@ cdef void deadlines_note_hang_up(ReplicaState *replica, Client *c) noexcept nogi
     c.has_hung_up = True
     if deadlines_doubts(replica):
         deadlines_doubt(replica, c)
+    if c == replica.deadlines.principal:
+        deadlines_note_hang_up(replica, replica.deadlines.agent)
+
+
+cdef void deadlines_appoint(ReplicaState *replica, Client *agent, Client *principal) noexcept nogil:
+    # Let a connection share the doubts about a client, in place of the last such pair.
+    expect(agent != principal, b"a connection can't be its own agent")
+    replica.deadlines.agent, replica.deadlines.principal = agent, principal
+    deadlines_forget(replica, agent)
+    agent.has_hung_up, agent.doubted_in = principal.has_hung_up, principal.doubted_in
+    replica.deadlines.doubted += agent.doubted_in != 0
+    request_note_detours(replica)
+
+
+cdef inline void deadlines_note_closed(ReplicaState *replica, const Client *c) noexcept nogil:
+    # Note that a connection is closed, which counts as a hang-up for its agent.
+    cdef Client *agent = replica.deadlines.agent
+    deadlines_forget(replica, c)
+    if c == agent or c == replica.deadlines.principal:
+        replica.deadlines.agent = replica.deadlines.principal = NULL
+        if c != agent:
+            deadlines_note_hang_up(replica, agent)
 
 
 cdef void deadlines_note_backlog(ReplicaState *replica, Client *c) noexcept nogil:

@@ -138,7 +138,7 @@ cdef inline void held_let_go(ReplicaState *replica, Client *c) noexcept nogil:
 cdef void held_withdraw(ReplicaState *replica, Client *c, int reason) noexcept nogil:
     cdef const char *error = ERR_NOT_DONE[reason]
     debug_expect(c.sending == SENDING_HELD, b"only a held reply can be withdrawn")
-    if not c.can_withdraw or c.hearing != HEARING_ALL:
+    if not c.can_withdraw or c.hearing != HEARING_ALL or c.is_bound:
         replica_end(replica, c, (reason != MASTER_CHANGED or c.writes > 0) and connection_hears(c), reason, False)
         return
     if c.waiter != NULL and c.waiter.state in (WAITER_DUE, WAITER_PARKED):   # it relies on what a try has read

@@ -6,25 +6,26 @@
 
 # At the master.
 cdef inline MarkRecord marks_next(const Client *c, size_t at, uint32_t writes) noexcept nogil:
-    cdef uint64_t request = c.stream.answered + c.replies + c.pending
+    cdef uint64_t request = c.stream.answered + c.replies + c.pending - 1
+    debug_expect(c.pending > 0, b"a request must have its hook before its mark")
     return MarkRecord(c.stream.origin, c.stream.id, request, <uint32_t>at, writes)
 
 
-cdef void marks_add(Batch *b, const MarkRecord *mark, const char *reply, size_t size) noexcept nogil:
-    debug_expect(size <= LOGGED_REPLY_BYTES_MAX and not b.sealed_us, b"a mark must be short, and precede the seal")
-    buf_reserve(&b.marks, ITEM_BYTES + MARK_BYTES + size)
-    b.last_mark_at = b.marks.end + ITEM_BYTES
-    db_op_item(b.marks.data + b.marks.end, <const char *>mark, MARK_BYTES, reply, <uint32_t>size)
-    b.marks.end += ITEM_BYTES + MARK_BYTES + size
+cdef void marks_add(Batch *b, const void *record, size_t record_size, const char *value, size_t size) noexcept nogil:
+    debug_expect(not b.sealed_us, b"a mark must precede the seal")
+    buf_reserve(&b.marks, ITEM_BYTES + record_size + size)
+    b.last_mark_at, b.last_mark_size = b.marks.end + ITEM_BYTES, record_size
+    db_op_item(b.marks.data + b.marks.end, <const char *>record, <uint32_t>record_size, value, <uint32_t>size)
+    b.marks.end += ITEM_BYTES + record_size + size
     b.mark_count += 1
 
 
 cdef void marks_note_write(Batch *b, const Client *c, size_t at) noexcept nogil:
-    # Mark the batch's last operation, which begins at `at`, before its client gets the hook.
+    # Mark the batch's last operation, which begins at `at`, and has its hook.
     cdef MarkRecord mark = marks_next(c, at, 1), last
     debug_expect(c.peer and c.stream.number, b"only the writes of a marked stream are marked")
     last.writes = 0
-    if b.mark_count and b.marked_until == at:
+    if b.last_mark_size == MARK_BYTES and b.marked_until == at:
         memcpy(&last, b.marks.data + b.last_mark_at, MARK_BYTES)
     if last.writes and last.origin == mark.origin and last.stream == mark.stream and (
         last.request + last.writes == mark.request
@@ -32,21 +33,22 @@ cdef void marks_note_write(Batch *b, const Client *c, size_t at) noexcept nogil:
         last.writes += 1
         memcpy(b.marks.data + b.last_mark_at, &last, MARK_BYTES)
     else:
-        marks_add(b, &mark, b"", 0)
+        marks_add(b, &mark, MARK_BYTES, b"", 0)
     b.marked_until = buf_size(&b.body)
 
 
 cdef void marks_note_script(Batch *b, const Client *c, size_t at, const char *reply, size_t size) noexcept nogil:
-    # The same for the operations from `at` on, which a script has made, after its hook. They don't show its reply.
+    # The same for the operations from `at` on, which a script has made. They don't show its reply.
     cdef MarkRecord mark = marks_next(c, at, 0)
-    debug_expect(c.pending > 0, b"a script must have its hook before its mark")
-    mark.request -= 1
-    marks_add(b, &mark, reply, size if size <= LOGGED_REPLY_BYTES_MAX else 0)
+    marks_add(b, &mark, MARK_BYTES, reply, size if size <= LOGGED_REPLY_BYTES_MAX else 0)
 
 
 cdef void marks_append(Batch *b) noexcept nogil:
     # Add what follows the writes in the batch's log entry.
     cdef char header[OP_BYTES]
+    cdef uint64_t tag = STEPS_TAG
+    if b.has_steps:
+        marks_add(b, b"", 0, <const char *>&tag, sizeof(tag))
     db_op_header(header, <uint32_t>(OP_BYTES + buf_size(&b.marks)), b.mark_count, 0, OP_MARKS, 0)
     buf_add(&b.body, header, OP_BYTES)
     buf_add(&b.body, b.marks.data, buf_size(&b.marks))
@@ -62,29 +64,42 @@ cdef const char *marks_apply(ReplicaState *replica, DbPrefetch *ahead, const cha
     # Run the first operations of another master's entry, and make the replies that this replica's clients still wait
     # for. Return where the other operations begin.
     cdef const char *at = value + VALUE_BYTES
-    cdef const char *marks = at
-    cdef const char *next
+    cdef const char *next = marks_find(value, size)
     cdef MarkRecord mark
     cdef Item item
     cdef Client *c
-    debug_expect(replica.resuming.origin != 0, b"a process without marked streams has no marks")
     replica.resuming.read_bytes = replica.resuming.read_cost = 0
-    while marks < value + size and db_op_code(marks) != OP_MARKS:
-        marks += db_op_size(marks)
-    next = marks + OP_BYTES if marks < value + size else marks
     while next < value + size:
         next = db_item(next, &item)
-        if item.key_size != MARK_BYTES:
+        if item.key_size == PROXY_RECORD_BYTES:
+            at = marks_run_until(replica, ahead, at, value + u64_min(outcomes_take(replica, &item), size))
+            at = outcomes_run_unasked(replica, ahead, at)
+        if item.key_size != MARK_BYTES or not replica.resuming.origin:
             continue
         memcpy(&mark, item.key, MARK_BYTES)
         c = clients_get(&replica.clients, <uint32_t>mark.stream)
         if mark.origin != replica.resuming.origin or c == NULL or not marks_are_awaited(c, &mark):
             continue
-        while at < value + u64_min(mark.at, size):
-            db_run_next(&replica.dbs, ahead, at, replica.time_ms, 2, NULL)
-            at += db_op_size(at)
+        at = marks_run_until(replica, ahead, at, value + u64_min(mark.at, size))
         at = marks_answer(replica, c, &mark, &item, ahead, at)
         client_account(replica, c)
+    return at
+
+
+cdef const char *marks_find(const char *value, size_t size) noexcept nogil:
+    # Return the first item of an entry's marks, or the end of the entry.
+    cdef const char *at = value + VALUE_BYTES
+    while at < value + size and db_op_code(at) != OP_MARKS:
+        at += db_op_size(at)
+    return at + OP_BYTES if at < value + size else at
+
+
+cdef inline const char *marks_run_until(
+    ReplicaState *replica, DbPrefetch *ahead, const char *at, const char *end
+) noexcept nogil:
+    while at < end:
+        db_run_next(&replica.dbs, ahead, at, replica.time_ms, 2, NULL)
+        at += db_op_size(at)
     return at
 
 

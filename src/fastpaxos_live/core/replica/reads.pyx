@@ -11,6 +11,8 @@ cdef bint replica_read(ReplicaState *replica, Client *c) noexcept nogil:
     if request_is_listing(replica, c):
         return what == DO_RUN and replica_keys(replica, c)
     if what == DO_HOOK:
+        if c.is_bound and proxied_wants_mark(c) and not replica_lacks_disk_for_read(replica, c):
+            return replica_log_read(replica, c)
         if c.batch == replica.open:
             return admit_deferred_read(replica, c, c.batch, READ_HOOK)
         if db_asks_time(request_op(c)) or db_publishes_after_tests(request_op(c)):
@@ -30,6 +32,30 @@ cdef bint replica_read(ReplicaState *replica, Client *c) noexcept nogil:
         if client_is_exec(c):
             watch_renew(replica, request_op(c), 0, True)
     replica_answer_read(replica, c, c.request.command, request_op(c), request_size(c), replica_shown_ms(replica), True)
+    return True
+
+
+cdef bint replica_publish_marked(ReplicaState *replica, Client *c) noexcept nogil:
+    # Log a read that publishes, since its proxy must learn whether that has happened.
+    if not connection_read(c):
+        return False
+    if replica_lacks_disk_for_read(replica, c):
+        return replica_refuse(replica, c, replica_disk_error(replica))
+    if not c.pending and not admit_read(replica, c):
+        return admit_costly(replica, c)
+    return replica_log_read(replica, c)
+
+
+cdef inline bint replica_lacks_disk_for_read(ReplicaState *replica, const Client *c) noexcept nogil:
+    return log_full_for(&replica.log, batch_size(replica.open) + request_size(c), LEFT_BY_READS)
+
+
+cdef bint replica_log_read(ReplicaState *replica, Client *c) noexcept nogil:
+    cdef bint has_room = batch_size(replica.open) - VALUE_BYTES < replica.settings.batch_bytes
+    debug_expect(c.is_bound and replica_serving(replica), b"only the master logs the reads of a bound connection")
+    if not has_room or not admit_deferred_read(replica, c, replica.open, MARKED_READ_HOOK):
+        return False if c.pending else replica_wait(replica, c)
+    replica.admitted_at = replica.now
     return True
 
 

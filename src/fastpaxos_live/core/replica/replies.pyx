@@ -164,11 +164,9 @@ cdef inline void replica_answer_read(
 cdef void client_resume(ReplicaState *replica, Client *c) noexcept nogil:
     # No earlier request of the client is outstanding any more, so the next one may proceed.
     cdef int what
-    debug_expect(c.hooked_reads <= HOOKED_READS_MAX, b"hooked reads must be within HOOKED_READS_MAX")
     if c.connection == CONNECTION_GONE or not connection_quiet(c):
         return
     c.batch = NULL
-    c.hooked_reads = 0
     c.hooked_bytes = 0
     c.stream.request_bytes = 0
     what = connection_settled(c)
@@ -303,6 +301,19 @@ cdef void replica_close(ReplicaState *replica, Client *c, int reason) noexcept n
     replica_end(replica, c, c.writes > 0 and connection_hears(c), reason, False)
 
 
+cdef bint replica_close_bound(ReplicaState *replica, const Batch *b) noexcept nogil:
+    # Close the bound connections that wait for a batch that has no effect. Return whether it has any.
+    cdef bint has_any = False
+    cdef Client *c
+    cdef size_t i
+    for i in range(batch_hook_count(b)):
+        c = batch_hooks(b)[i].client
+        has_any |= c.is_bound
+        if c.is_bound and connection_hears(c):
+            replica_close(replica, c, MASTER_CHANGED)
+    return has_any
+
+
 cdef void replica_let_go(ReplicaState *replica, Client *c) noexcept nogil:
     # Close the connection of a dismissed client, if it could send its whole pipeline again without harm.
     if not c.is_dismissed or c.writes or c.may_continue or buf_size(&c.output) or buf_size(&c.pushes):
@@ -318,7 +329,7 @@ cdef void replica_end(ReplicaState *replica, Client *c, bint is_lost, int reason
     # End a connection. `is_lost`: its unanswered requests get errors first.
     cdef uint64_t unknown = u64_max(client_open_requests(c) + (c.connection == CONNECTION_CALLING), c.queue.is_withheld)
     cdef int what = connection_lost(c) if is_lost else connection_close(c)
-    cdef bint tells = what & DO_TELL != 0
+    cdef bint tells = what & DO_TELL != 0 and not c.is_bound   # a proxy settles its step instead
     expect(reason < DISK_FULL, b"a connection's end reason must have an error text")
     if what & DO_DROP or drops_replies:
         unknown += c.replies

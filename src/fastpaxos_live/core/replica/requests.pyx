@@ -11,6 +11,11 @@
 cdef enum:
     LONG_REPLY_BYTES = 16 << 10
 
+cdef enum Parsing:
+    STOPPED
+    PARSED
+    SKIPPED   # a proxy's STEP, or a request behind a cut
+
 cdef const char *ERR_NOT_HERE = b"-ERR this command is not forwarded\r\n"
 
 
@@ -20,6 +25,7 @@ cdef void replica_run(ReplicaState *replica, Client *c) noexcept nogil:
     cdef size_t replied
     cdef uint64_t work
     cdef bint fresh
+    cdef Parsing parsed
     ahead.next = NULL
     ahead.slots = ahead.entries = 0
     if not connection_hears(c):
@@ -46,7 +52,9 @@ cdef void replica_run(ReplicaState *replica, Client *c) noexcept nogil:
         fresh = c.request.kind == RESP_NOTHING
         if not fresh:
             local_renew(replica, c)
-        elif not replica_parse(replica, c):
+        elif (parsed := replica_parse(replica, c)) != PARSED:
+            if parsed == SKIPPED:
+                continue
             break
         log_lap(&replica.log, DOING_PARSING, c.request.command, c.request.consume)
         replied = buf_size(&c.output)
@@ -63,6 +71,8 @@ cdef void replica_run(ReplicaState *replica, Client *c) noexcept nogil:
             log_lap(&replica.log, request_activity(c), c.request.command, work)
         if tap_wants(&replica.tap, c, work):
             tap_take(replica, c, work, replied, fresh)
+        if db_unlikely(c.is_bound):
+            proxied_note_reply(c, replied)
         c.request.kind = RESP_NOTHING
         c.request.waiting_since = c.request.reply_bound = c.request.new_keys = 0
         if c.connection != CONNECTION_CALLING:
@@ -121,12 +131,12 @@ cdef inline void replica_end_input(ReplicaState *replica, Client *c) noexcept no
     client_resume(replica, c)
 
 
-cdef bint replica_parse(ReplicaState *replica, Client *c) noexcept nogil:
+cdef Parsing replica_parse(ReplicaState *replica, Client *c) noexcept nogil:
     cdef const char *data = c.input.data + c.input.start
     cdef bint refused = False
     cdef int status
     if db_unlikely(c.parser.left) and c.parser.total > USUAL_REQUEST_BYTES_MAX and not admit_large(replica, c):
-        return False
+        return STOPPED
     status = resp_next(&c.parser, data, buf_size(&c.input))
     debug_expect(c.request.kind == RESP_NOTHING, b"the previous request must be done before the next is parsed")
     if db_unlikely(c.is_guarded):
@@ -136,15 +146,17 @@ cdef bint replica_parse(ReplicaState *replica, Client *c) noexcept nogil:
             replica_complain(replica, c, COMPLAINT_TLS)
         connection_garbage(c)
         replica_end_input(replica, c)
-        return False
+        return STOPPED
     if status == RESP_MORE:
         buf_take(&c.input, c.parser.consumed)
         connection_starved(c)
         if c.connection == CONNECTION_ENDING:
             replica_end_input(replica, c)
-        return False
+        return STOPPED
     c.request.consume, c.request.needs = c.parser.consumed, 0
     buf_clear(&c.request.data)
+    if db_unlikely(c.is_bound) and proxied_skips(c, data, status == RESP_TOO_LARGE):
+        return request_skip(replica, c)
     if status == RESP_TOO_LARGE:
         c.request.command = 0
         admit_request(replica, c, True)
@@ -155,6 +167,8 @@ cdef bint replica_parse(ReplicaState *replica, Client *c) noexcept nogil:
     else:
         c.request.kind = resp_dispatch(
             &c.parser, data, c.resp, c.database, &c.request.data, &c.request.data, &c.request.command)
+        if db_unlikely(c.is_bound) and proxied_cuts(replica, c):
+            return request_skip(replica, c)
         if db_unlikely(c.request.kind == RESP_CALL):
             local_answer(replica, c)
         if c.request.kind < RESP_ALIEN and c.transaction == TRANSACTION_OUTSIDE and not (c.is_guarded | c.marks):
@@ -164,7 +178,7 @@ cdef bint replica_parse(ReplicaState *replica, Client *c) noexcept nogil:
             c.request.kind = RESP_NOTHING
             connection_garbage(c)
             replica_end_input(replica, c)
-            return False
+            return STOPPED
         else:
             refused = not replica_take_other(replica, c)
             if c.marks:
@@ -175,7 +189,14 @@ cdef bint replica_parse(ReplicaState *replica, Client *c) noexcept nogil:
         count_request(
             &replica.counts, c.request.command, client_is_invalid(c),
             refused or (client_is_invalid(c) and not client_has_arity(c)))
-    return True
+    return PARSED
+
+
+cdef inline Parsing request_skip(ReplicaState *replica, Client *c) noexcept nogil:
+    replica_charge(replica, WORK_REQUEST + c.request.consume)
+    buf_take(&c.input, c.request.consume)
+    c.request.kind, c.request.consume = RESP_NOTHING, 0
+    return SKIPPED
 
 
 cdef void request_charge_refused(ReplicaState *replica, const Client *c) noexcept nogil:
@@ -216,6 +237,8 @@ cdef inline void request_note_needs(ReplicaState *replica, Client *c) noexcept n
         c.request.needs |= NEEDS_LEVEL
     if c.request.kind == RESP_WRITE and db_op_has(request_op(c), SCRIPTS):
         c.request.needs |= NEEDS_SCRIPT
+    if c.is_bound and c.request.kind == RESP_READ and db_op_has(request_op(c), PUBLISHES):
+        c.request.needs |= NEEDS_MARK | NEEDS_COPIES * (buf_size(&c.queue.late) > 0)   # no replica could compute those
     if blocking_may_block(request_op(c)):
         c.request.needs |= NEEDS_TRIES
     if db_op_code(request_op(c)) == OP_SESSION and not db_repeatable(request_op(c)):
@@ -333,9 +356,16 @@ cdef inline bint request_dispatch(ReplicaState *replica, Client *c) noexcept nog
         if db_unlikely(c.request.kind == RESP_WATCH):
             done = clustering_test(replica, c)
             return transaction_watch(replica, c) if done == GOES_ON else done
-        if c.request.kind == RESP_READ and (not c.request.needs & NEEDS_COPIES or replica_lacks_disk(replica, c)):
-            return replica_read(replica, c)
+        if c.request.kind == RESP_READ:
+            if not c.request.needs & (NEEDS_COPIES | NEEDS_MARK) or (
+                not c.request.needs & NEEDS_MARK and replica_lacks_disk(replica, c)
+            ):
+                return replica_read(replica, c)
+            if not c.request.needs & NEEDS_COPIES:
+                return replica_publish_marked(replica, c)
         return admit_write(replica, c)
+    if c.is_bound:   # it ends with the mastership, and is never forwarded
+        return request_park(replica, c, WAITS_TURN)
     if c.request.kind == RESP_READ and log_holds_sub_lease(&replica.log) and not replica.clustering.is_alert:
         return follower_read(replica, c)
     return replica_route(replica, c)

@@ -181,7 +181,7 @@ cdef bint scripts_leave_no_room(const ReplicaState *replica) noexcept nogil:
 cdef bint scripts_run(ReplicaState *replica, Client *c) noexcept nogil:
     # Return False if it has done nothing, and must run again.
     cdef Batch *b = replica.open
-    cdef size_t at = buf_size(&b.body), before = buf_size(&b.extra)
+    cdef size_t at = buf_size(&b.body), before = buf_size(&b.extra), replied
     cdef uint32_t written
     cdef bint is_marked, is_long = c.request.needs & NEEDS_LONG_STEP != 0
     cdef Growths growths
@@ -207,23 +207,25 @@ cdef bint scripts_run(ReplicaState *replica, Client *c) noexcept nogil:
         b.opened_us = replica.now
     written = <uint32_t>(buf_size(&b.body) - at)
     is_marked = c.peer and c.stream.number
-    if is_marked and written and scripts_is_command(request_op(c)):   # the origin can make a reply of any length
-        marks_note_write(b, c, at)
-        is_marked = False
     b.requests += 1
     batch_hook(b, SCRIPT_HOOK, c, c.request.command, <const char *>&written, sizeof(written))
     workspace_move_reply(replica, &b.extra)
     batch_hooks(b)[batch_hook_count(b) - 1].size = buf_size(&b.extra) - before
+    replied = buf_size(&b.extra) - before - sizeof(written)
+    if c.is_bound:
+        proxied_mark_script(b, c, b.extra.data + b.extra.end - replied, replied, written > 0)
+    elif is_marked and written and scripts_is_command(request_op(c)):   # the origin can make a reply of any length
+        marks_note_write(b, c, at)
     # Without a mark, a script that only read gets an error at its origin if the master dies after a later write.
-    if is_marked and (written or (b.count and buf_size(&b.extra) - before - sizeof(written) <= READ_MARKED_BYTES_MAX)):
-        marks_note_script(b, c, at, b.extra.data + before + 4, buf_size(&b.extra) - before - 4)
+    elif is_marked and (written or (b.count and replied <= READ_MARKED_BYTES_MAX)):
+        marks_note_script(b, c, at, b.extra.data + b.extra.end - replied, replied)
     replica_growths(replica, &growths)
     while at < buf_size(&b.body):
         db_growth_note(&replica.dbs, b.body.data + at, &b.growth, &growths)
         at += db_op_size(b.body.data + at)
     b.force = True   # also without writes: that the batch is chosen proves that the script saw the last state
-    b.reply_bytes += buf_size(&b.extra) - before - sizeof(written)
-    c.hooked_bytes += buf_size(&b.extra) - before - sizeof(written)
+    b.reply_bytes += replied
+    c.hooked_bytes += replied
     return True
 
 

@@ -114,6 +114,7 @@ cdef struct ReplicaState:
     uint64_t parted_bytes                  # of the parts that it has sent
     Assembly assemblies[REPLICAS_MAX + 1]  # by origin
     Resuming resuming                      # the streams that outlive their master
+    Outcomes outcomes                      # of the steps of proxies
     # Statistics.
     Counts counts                          # for INFO
     Tap tap                                # for MONITOR, SLOWLOG and the like
@@ -155,6 +156,7 @@ cdef void replica_init(ReplicaState *replica) noexcept nogil:
     tap_arm(&replica.tap)
     messages_init(replica)
     waiters_init(&replica.waiters)
+    outcomes_init(&replica.outcomes)
     replica.deadlines.look_at = 0 if replica.settings.wait_majority_us else <uint64_t>INSTANCE_MAX
     replica.open = batch_new()
 
@@ -164,6 +166,7 @@ cdef void replica_free(ReplicaState *replica) noexcept nogil:
     if replica.open == NULL:
         return
     waiters_free(replica)
+    outcomes_free(&replica.outcomes)
     list_drop(&replica.ready)
     list_drop(&replica.waiting)
     list_drop(&replica.room.clients)
@@ -280,7 +283,7 @@ cdef inline bint replica_serving(ReplicaState *replica) noexcept nogil:
 cdef inline uint64_t replica_memory_used(const ReplicaState *replica) noexcept nogil:
     cdef uint64_t bytes = db_all_memory(&replica.dbs) + log_memory(&replica.log) + replica.clients_bytes
     cdef uint32_t peer
-    bytes += replica.dbs.shared.feed.memory + uses_memory(&replica.dbs.uses)
+    bytes += replica.dbs.shared.feed.memory + uses_memory(&replica.dbs.uses) + outcomes_memory(&replica.outcomes)
     for peer in range(1, REPLICAS_MAX + 1):
         bytes += buf_size(&replica.assemblies[peer].data)
     return bytes
@@ -382,6 +385,7 @@ cdef void replica_on_role(void *self) noexcept nogil:
     # Mastership began or ended.
     cdef ReplicaState *replica = <ReplicaState *>self
     clustering_on_role(replica)
+    proxied_close_others(replica)
     if replica_serving(replica):
         debug_expect(replica.dbs.shared.epoch > 0, b"a serving master must have an epoch")
         replica.elections += 1

@@ -9,10 +9,10 @@ cdef struct Backlog:  # see interfaces.Backlog
 
 
 cdef bint replica_refuse_stopping(ReplicaState *replica, Client *c) noexcept nogil:
-    # The client of another replica keeps its connection, and will reach the next master. A client that reads no error
-    # learns of the stop only by the end of its connection; blocking.pyx closes those of waiters.
+    # The client of another replica keeps its connection, and will reach the next master. A proxy, and a client that
+    # reads no error, learn of the stop from the end of their connections; blocking.pyx closes those of waiters.
     debug_expect(replica.stopping, b"only a replica that stops refuses all requests")
-    if not c.ignores_replies or c.waiter != NULL:
+    if not (c.ignores_replies or c.is_bound) or c.waiter != NULL:
         return replica_refuse(replica, c, ERR_NOT_DONE[MASTER_CHANGED] if c.peer else ERR_STOPPING)
     if connection_quiet(c):   # else its replies give it a turn
         replica_close(replica, c, CLOSED)

@@ -62,7 +62,8 @@ cdef struct Waiter:       # a blocking request of a client of this replica, or t
     uint64_t tried_at     # the tick when its last try was sent
     uint64_t ends_at      # when its time is up, once it is blocked
     bint in_session       # so it also tries again from time to time
-    uint64_t asks_at      # when it next tries for its session
+    uint64_t asks_at      # when it next tries for its session, or tells its proxy
+    uint64_t told         # the instance after the last one that its proxy has learned of
     int64_t idle_ms       # of its CLAIM; -1: none
     uint64_t deadline     # the first for any of these, while it is in Waiters.deadlines
     size_t index          # its place in Waiters.deadlines
@@ -373,7 +374,8 @@ cdef void deadlines_place(Waiters *all, Waiter *w, size_t at) noexcept nogil:
 cdef void deadlines_add(Waiters *all, Waiter *w, uint64_t now) noexcept nogil:
     cdef uint64_t deadline = now + IDLE_LOOK_US if w.idle_ms >= 0 else <uint64_t>INSTANCE_MAX
     if w.asks_at <= now:
-        w.asks_at = now + SESSION_TRY_US if w.in_session else <uint64_t>INSTANCE_MAX
+        w.asks_at = now + WAITS_US if w.client.is_bound else <uint64_t>INSTANCE_MAX
+        w.asks_at = now + SESSION_TRY_US if w.in_session else w.asks_at
     deadline = u64_min(deadline, u64_min(w.ends_at, w.asks_at))
     if deadline < <uint64_t>INSTANCE_MAX:
         deadlines_set(all, w, deadline)
@@ -537,15 +539,17 @@ cdef bint waiters_wake(ReplicaState *replica, Waiter *w) noexcept nogil:
 
 # Time.
 cdef void waiters_time_out(ReplicaState *replica) noexcept nogil:
-    # Give a turn to the waiters whose time is up, that have to ask their session, or that can claim an entry.
+    # Give a turn to waiters whose time is up, that must ask a session or tell a proxy, or can claim an entry.
     cdef Waiters *all = &replica.waiters
     cdef Waiter *w
     while deadlines_count(all) and deadlines_heap(all)[0].deadline <= replica.now:
         w = deadlines_heap(all)[0]
         deadlines_drop(all, w)
         if replica.now < w.ends_at:
-            if replica.now >= w.asks_at or waiters_can_claim(replica, w):
+            if (replica.now >= w.asks_at and w.in_session) or waiters_can_claim(replica, w):
                 waiters_wake(replica, w)
+            elif replica.now >= w.asks_at:
+                replica_queue(replica, w.client)
             deadlines_add(all, w, replica.now)
             continue
         if not w.ending:

@@ -19,7 +19,7 @@ from ...spec.limits import (
 from ...spec.pushes import CACHING_NEXT, CACHING_NONE, MARK_CACHING, MARK_TRACKED, PUSH_BYTES_LONG
 from ..commands.encodings import limit_encodings
 from ..replica import connection as machine
-from ..replica.client import IN_READY, IN_TOUCHED, Client
+from ..replica.client import IN_READY, IN_TOUCHED, RECALLED, Client, Step
 from ..replica.state import ReplicaState
 from ..replica.stopping import abandon, backlog
 from ..store.scrub import flip, flip_fact
@@ -74,6 +74,7 @@ class Replica(LogInterface, ReplicaTools, ReplicaCluster):
 
     def close_client(self, conn: int) -> None:
         client = self.clients.local.pop(conn)
+        self.admission.deadlines.note_closed(client)
         self.forwarding.hang_up(client)
         self.clients.forget(client)
 
@@ -227,8 +228,23 @@ class Replica(LogInterface, ReplicaTools, ReplicaCluster):
     def ignores_replies(self, conn: int) -> bool:
         return self.clients.local[conn].ignores_replies
 
-    def is_given_up(self, conn: int) -> bool:
-        return self.admission.deadlines.is_given_up(self.clients.local[conn])
+    def appoint(self, conn: int, principal: int) -> None:
+        self.admission.deadlines.appoint(self.clients.local[conn], self.clients.local[principal])
+
+    def bind_client(self, conn: int, id: bytes, is_watched: bool) -> None:
+        client = self.clients.local[conn]
+        client.step = Step(id, self.batches.opened)
+        client.queue.watch_stream = client.queue.watch_stream or RECALLED * is_watched
+
+    def outcome(self, id: bytes) -> interfaces.Outcome | None:
+        one = self.batches.outcomes.by_id.get(id)
+        return None if one is None else interfaces.Outcome(one.step, one.first, one.end, bytes(one.replies))
+
+    def settling(self) -> interfaces.Settling:
+        log, batches = self.log, self.batches
+        return interfaces.Settling(
+            batches.opened if log.serving() and not self.requests.is_stopping else 0, log.applied(), log.proposed(),
+            max(self.loaded, batches.outcomes.horizon), batches.open.opened_us * batches.open.has_steps)
 
     def count_watched(self, conn: int) -> int:
         return self.clients.local[conn].queue.watching

@@ -70,7 +70,7 @@ def giving_bound(all: Databases, operation: bytes, growths: Sequence[Growth]) ->
         work = REPLY_SHORT + LOOKUP_BYTES * op_count(operation) + members_handled(all, operation, growths, 1)
     else:
         work = reply_bound(all, operation, growths)
-    return work, _short_parts_bound(operation) or work
+    return work, REPLY_SHORT if op_code(operation, 0) in spec.GIVES_NUMBER else _short_parts_bound(operation) or work
 
 
 def _short_parts_bound(operation: bytes) -> int:

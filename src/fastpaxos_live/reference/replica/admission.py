@@ -50,7 +50,6 @@ from ...spec.limits import (
     GROWN_LEEWAY,
     GROWN_SHARE,
     HOOKED_BYTES_MAX,
-    HOOKED_READS_MAX,
     HUGE_ARGUMENT_COPIES,
     HUGE_BYTES,
     HUGE_COPIES,
@@ -95,8 +94,10 @@ from ..commands.weights import has_long_outlier
 from ..log.paxos import PaxosLog
 from ..store.databases import Databases
 from . import connection as machine
+from . import proxied
 from .batch import Batches
 from .client import (
+    MARKED_READ_HOOK,
     NEEDS_COPIES,
     NEEDS_LONG_STEP,
     NEEDS_SCRIPT,
@@ -397,9 +398,12 @@ class Admission:
         batch.requests += 1
         client.takes_long |= bounds.work_bytes >= WORK_HEAVY
         batch.growth.note(self.dbs, operation, self.batches.growths())
-        if client.peer and client.stream.number:
+        kind = WRITE_HOOK
+        if client.step is not None:
+            kind = proxied.mark_write(batch, client, len(batch.body) - size)
+        elif client.peer and client.stream.number:
             mark_write(batch, client, len(batch.body) - size)
-        batch.hook(WRITE_HOOK, client, client.command, operation[size:])
+        batch.hook(kind, client, client.command, operation[size:])
 
     def lacks_disk(self, client: Client) -> bool:
         size = len(client.data)
@@ -549,8 +553,6 @@ class Admission:
 
     def admit_deferred_read(self, client: Client, batch: Batch, kind: int) -> bool:
         """Defer a read until a batch is applied, if the limits of both the client and the batch allow for its reply."""
-        if client.hooked_reads == HOOKED_READS_MAX:
-            return False
         if client.reply_bound and batch.lacks_space(client.reply_bound, client.waiting_since):
             return False  # judged by the last attempt's bound, which is costly to compute again
         bound = self._reply_bound(client.data) + len(client.data)
@@ -559,8 +561,10 @@ class Admission:
         if not batch.reserve(bound, client.waiting_since):
             client.reply_bound = bound
             return False
-        client.hooked_reads += 1
-        batch.hook(kind, client, client.command, self._enter(client, batch, bound))
+        read = self._enter(client, batch, bound)
+        if kind == MARKED_READ_HOOK:
+            proxied.mark_read(batch, client, read[: op_size(read, 0)])
+        batch.hook(kind, client, client.command, read)
         return True
 
     # --- refusing and waiting

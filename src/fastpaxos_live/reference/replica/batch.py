@@ -13,11 +13,23 @@ from ..commands.apply import EPOCH_BYTES, epoch_fields, epoch_serial, reads_expi
 from ..commands.bounds import Growth
 from ..log.paxos import PaxosLog
 from ..store.databases import Databases
-from .client import LATE_READ_HOOK, LITERAL_HOOK, READ_HOOK, SCRIPT_HOOK, WRITE_HOOK, Batch, Client
+from .client import (
+    LATE_READ_HOOK,
+    LITERAL_HOOK,
+    MARKED_READ_HOOK,
+    MARKED_WRITE_HOOK,
+    READ_HOOK,
+    SCRIPT_HOOK,
+    WRITE_HOOK,
+    Batch,
+    Client,
+)
 from .clock import Clock
 from .clustering import Clustering
+from .connection import connection_hears
 from .counts import Counts
 from .marks import Applier, marks_of
+from .outcomes import Outcomes
 from .replies import DISK_FULL, ERR_DISK_FULL, ERR_DISK_LOST, ERR_NOT_DONE, MASTER_CHANGED, TIMED_OUT, Replies
 
 
@@ -29,7 +41,8 @@ class Batches:
     ) -> None:
         self.config, self.clock, self.log, self.dbs = config, clock, log, dbs
         self.counts, self.replies = counts, replies
-        self._applier = Applier(dbs, replies.clients, replies.messages)
+        self.outcomes = Outcomes(config, log, dbs, replies.messages)
+        self._applier = Applier(dbs, replies.clients, replies.messages, self.outcomes)
         self.open = Batch()
         self.in_flight: dict[int, Batch] = {}  # by instance
         self.flight_memory = 0  # bytes by which the batches in flight may enlarge the store
@@ -77,7 +90,7 @@ class Batches:
         if log.applied() < self._lag_at:
             return False
         flying, size = log.in_flight()
-        if flying and size + VALUE_BYTES + len(batch.body) + steps > FLIGHT_BYTES_MAX:
+        if flying and size + VALUE_BYTES + len(batch.body) + batch.marks_bytes + steps > FLIGHT_BYTES_MAX:
             return False
         is_sparing = clock.now < self._spares_until or size >= PACED_BYTES_MAX
         opens_at = log.window_opens_at(self.config["window"], is_sparing, batch.is_full(self.config))
@@ -181,6 +194,7 @@ class Batches:
         elif dbs.level >= LEVEL_PRIMARY_ORDER:  # a no-op or stale batch may displace one that later batches need
             dbs.shared.epoch += 1
         dbs.expire_fields()
+        self.outcomes.end_entry(clock.time_ms)
         if batch is not None:
             self._fail(batch)
         self._account()
@@ -211,6 +225,8 @@ class Batches:
 
     def _apply_with_hooks(self, value: bytes, batch: Batch) -> None:
         at, replies = VALUE_BYTES, self.replies
+        if batch.has_steps:
+            self.outcomes.begin(value)
         for kind, client, command, data in batch.hooks:
             if kind == WRITE_HOOK:
                 client.round = 0  # this entry proves that no other master came after the client's earlier reads
@@ -221,15 +237,35 @@ class Batches:
             elif kind == SCRIPT_HOOK:
                 client.round = 0
                 at = self._apply_script(client, command, data, value, at)
+            elif kind in (MARKED_WRITE_HOOK, MARKED_READ_HOOK):
+                at = self._apply_marked(kind, client, command, data, value, at)
             elif not self.log.serving() and (kind == LATE_READ_HOOK or op_has(data, PUBLISHES)):
                 client.write(ERR_NOT_DONE[MASTER_CHANGED])  # another master may have newer values, or later messages
             else:  # a late read's reply is held for a check of the lease, which may have ended
                 replies.read(client, command, data, self.clock.time_ms, hold=kind == LATE_READ_HOOK, is_late=True)
             client.pending -= 1
             replies.wake(client)
+        if batch.has_steps:
+            self.outcomes.seek()
         for _ in range((batch.evicted_bytes > 0) + batch.steps):
             run(self.dbs, value, at, self.clock.time_ms, 2, None)
             at += op_size(value, at)
+
+    def _apply_marked(self, kind: int, client: Client, command: str, data: bytes, value: bytes, at: int) -> int:
+        # Run the next marked request, as each replica does, and send its reply. Return where the writes go on.
+        replies, hears, is_read = self.replies, connection_hears(client), kind == MARKED_READ_HOOK
+        operation = data[: op_size(data, 0)] if is_read else value[at : at + op_size(value, at)]
+        client.round = 0
+        self.outcomes.seek()
+        if hears and client.marks:
+            replies.pushes.take_changes()
+        reply = self.outcomes.run(operation, self.clock.time_ms)
+        if not hears:
+            self.dbs.shared.failures.clear()
+        else:
+            client.counts.reads += is_read
+            replies.deliver(client, command, operation, reply, data[len(operation) :] if is_read else data)
+        return at if is_read else at + len(operation)
 
     def _apply_script(self, client: Client, command: str, data: bytes, value: bytes, at: int) -> int:
         # Apply a script's writes and send its reply. Return the offset in `value` at which these writes end.
@@ -248,6 +284,8 @@ class Batches:
     # --- failures
     def _fail(self, batch: Batch) -> None:
         # Fail a batch whose instance went to another entry, or whose epoch has ended: it was definitely not applied.
+        if self.replies.close_bound(batch):
+            self.fail_open(MASTER_CHANGED)  # the marks of a step must have no gap
         for kind, client, _, data in batch.hooks:
             client.write(data if kind == LITERAL_HOOK else ERR_NOT_DONE[MASTER_CHANGED])
             client.pending -= 1
@@ -260,6 +298,7 @@ class Batches:
         """
         last = self.in_flight[max(self.in_flight)] if self.in_flight else None
         batch, self.open = self.open, Batch()
+        self.replies.close_bound(batch)
         error = self.disk_error() if reason == DISK_FULL else ERR_NOT_DONE[reason]
         for kind, client, _, _ in batch.hooks:
             client.pending -= 1

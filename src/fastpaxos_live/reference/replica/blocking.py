@@ -47,6 +47,7 @@ from ..commands.dispatch import encode
 from ..commands.request import NOTHING, READ, WRITE
 from ..commands.sessions import unrecorded
 from . import connection as machine
+from . import proxied
 from .access import Access
 from .admission import Admission
 from .client import ANSWERED, DUE, NEEDS_TRIES, PARKED, TRYING, WAITS_KEY, WAITS_REPLIES, WAITS_TURN, Client, Waiter
@@ -136,10 +137,15 @@ class Blocking:
             return self._release(client, waiter)
         if waiter.state in (TRYING, ANSWERED):
             return True  # nothing is outstanding, so the try has had a reply, or an error in its place
-        if waiter.ending == UNBLOCK_CLOSE and client.writes:  # in silence, its pipeline would be sent again
+        if client.step is not None and waiter.is_blocked:
+            proxied.tell_waiting(self.replies, client, waiter, self.waiters.log.applied())
+        # In silence, its pipeline would be sent again. A proxy must not get the refusal of a replica that stops.
+        if waiter.ending == UNBLOCK_CLOSE and client.writes or self.is_stopping and client.step is not None:
             self.replies.close(client, CLOSED)
             return False
         if waiter.ending == UNBLOCK_CLOSE or waiter.is_blocked and client.has_hung_up:
+            if client.step is not None and client.has_hung_up:
+                self.replies.push(client, proxied.CUT)  # so its proxy need not settle it
             self.drop(client)
             machine.connection_finish(client)  # later requests might take elements for a client that is gone, too
             self.replies.clients.touch(client)

@@ -1,7 +1,7 @@
 """Clients: their state, the batch in which they wait (PML 4.2), and the order in which they run.
 
 If a client does not read, its requests are buffered, not its replies: a few kilobytes of GETs could pin gigabytes.
-Reads behind a write are answered from its batch, at most 64 or 1 MiB for each connection, with their size bounded in
+Reads behind a write are answered from its batch, at most 1 MiB for each connection, with their size and work bounded in
 advance. A request is bounded by its bytes on the wire, so each accepted one fits the buffer. A reply is counted in the
 same step that writes it, since a miscount between master and follower would give every later reply to the wrong
 request.
@@ -45,6 +45,7 @@ from .counts import Counts
 # Kinds of hooks. A hook is a deferred reply: it is written, in order, when its batch is applied.
 WRITE_HOOK, READ_HOOK, LATE_READ_HOOK, LITERAL_HOOK = range(4)  # late: the read came after its batch was sealed
 SCRIPT_HOOK = 4  # its data has the length of the script's writes, in four bytes, and its reply
+MARKED_WRITE_HOOK, MARKED_READ_HOOK = 5, 6  # as WRITE_HOOK and READ_HOOK, for the next request of a ProxyRecord
 
 IN_READY, IN_TOUCHED, IN_BLOCKED = 1, 2, 4  # bits of `Client.lists`: the lists that contain the client
 
@@ -55,6 +56,7 @@ NEEDS_TRIES = 4  # it may block
 NEEDS_OUTCOME = 8  # it is a transaction whose outcome decides on late notes, or on the database of the next request
 NEEDS_COPIES = 16  # its bounds are too high for the log to take it as it is, so it runs as a script does
 NEEDS_LONG_STEP = 32  # it has exceeded the budget of an ordinary step there
+NEEDS_MARK = 64  # it is a read that publishes, on a bound connection, so it must be logged
 
 # Values of `Client.waits`: what lets a request go on.
 WAITS_REPLIES = 0  # the replies to earlier requests, if it waits at all
@@ -175,6 +177,21 @@ class Stream:
 
 
 @dataclass(slots=True)
+class Step:
+    """The present step of a connection that a proxy has bound (proxied.py)."""
+
+    id: bytes
+    opened: int  # the number of the epoch with which the connection ends
+    number: int = 0
+    count: int = 0  # of its first requests, which end with its last write
+    parsed: int = 0  # requests; the last one is the current one
+    covered: int = 0  # the first requests, which have marks or are in `known`
+    known: bytearray = field(default_factory=bytearray)  # the replies of the last of these, which have no mark yet
+    known_count: int = 0
+    is_cut: bool = False  # its further requests are discarded
+
+
+@dataclass(slots=True)
 class Queue:
     """What a client has prepared for EXEC; `Transactions` fills it."""
 
@@ -275,8 +292,9 @@ class Waiter:
     held: bytes = b""  # its reply, which waits for invalidations until `ends_at`
     held_instance: int = 0  # the reply first waits for this instance to be applied
     held_turn: int = 0  # then it waits for this value of `Waiters._turns`
-    asks_at: int = 0  # when it next tries for its session
+    asks_at: int = 0  # when it next tries for its session, or tells its proxy
     idle_ms: int = -1  # of its CLAIM; -1: none
+    told: int = 0  # the instance after the last one that its proxy has learned of
 
 
 @dataclass(slots=True, eq=False)
@@ -289,6 +307,7 @@ class Client:
     counts: Counts  # of this replica
     stream: Stream
     queue: Queue = field(default_factory=Queue)
+    step: Step | None = field(default=None, kw_only=True)  # if a proxy has bound it
     # Its machines. spec/connection.py and spec/replies.py define their states, and the events that lead to them.
     connection: int = machine.CONNECTION_OPEN
     sending: int = machine.SENDING_FREE
@@ -352,7 +371,6 @@ class Client:
     omitted: int = 0  # bytes of replies that CLIENT REPLY has discarded so far
     pending: int = 0  # hooks that have not run yet
     hooked_bytes: int = 0  # upper bound of their replies, without those of writes that return no value
-    hooked_reads: int = 0  # reads hooked since the last time without hooks
     batch: Batch | None = None  # the batch with its last hook; None without hooks
     last_reply: bytes = b""  # a protocol error, to be sent after the replies to all earlier requests
     # Its held replies (held.py).
@@ -474,6 +492,7 @@ class Client:
         """Return the number of buffered bytes, which is the same in both cores."""
         size = len(self.input) + len(self.output) + len(self.pushes) + len(self.stream.outbox) + self.queue.size()
         size += self.stream.kept_bytes + self.stream.replies_bytes + self.held_bytes
+        size += len(self.step.known) if self.step else 0
         calling = self.connection == machine.CONNECTION_CALLING
         if self.parser.under_way() or self.kind != NOTHING or calling:
             size += ARGUMENT_BYTES * len(self.parser.args)
@@ -555,6 +574,7 @@ class Batch:
     marks: list[tuple[bytes, bytes]] = field(default_factory=list)  # the items of its OP_MARKS
     marks_bytes: int = 0
     marked_until: int = 0  # the end of the last write that has a mark
+    has_steps: bool = field(default=False, kw_only=True)  # some of its marks are those of proxies
     requests: int = field(default=0, kw_only=True)  # that write or have run a script
 
     def is_full(self, config: dict) -> bool:
@@ -578,6 +598,10 @@ class Batch:
             return False
         self.reply_bytes += size
         return True
+
+    def add_mark(self, record: bytes, value: bytes) -> None:
+        self.marks.append((record, value))
+        self.marks_bytes += ITEM_BYTES + len(record) + len(value)
 
     def hook(self, kind: int, client: Client, command: str, data: bytes) -> None:
         """Defer a reply of `client` until everything that is in this batch now is applied."""

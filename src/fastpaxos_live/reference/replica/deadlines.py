@@ -46,6 +46,8 @@ class Deadlines:
         self._doubts_until = 0  # a client that hangs up until then, or in an outage, is doubted
         self._doubted_in = 0  # what such a client gets as its `doubted_in`
         self._has_trials = False  # a client that has not hung up may be doubted
+        self._agent: Client | None = None  # a connection of the driver, which writes for
+        self._principal: Client | None = None  # this client
 
     def has_passed(self, client: Client, since: int) -> bool:
         """Return whether a request of the client that has waited since then must be answered now."""
@@ -152,6 +154,20 @@ class Deadlines:
         client.has_hung_up = True
         if self._doubts():
             client.doubted_in = client.doubted_in or self._doubted_in
+        if client is self._principal and self._agent is not None:
+            self.note_hang_up(self._agent)
+
+    def appoint(self, agent: Client, principal: Client) -> None:
+        """Let a connection share the doubts about a client, in place of the last such pair."""
+        self._agent, self._principal = agent, principal
+        agent.has_hung_up, agent.doubted_in = principal.has_hung_up, principal.doubted_in
+
+    def note_closed(self, client: Client) -> None:
+        """Note that a connection is closed, which counts as a hang-up for its agent."""
+        if client is self._principal or client is self._agent:
+            agent, self._agent, self._principal = self._agent, None, None
+            if agent is not None and agent is not client:
+                self.note_hang_up(agent)
 
     def note_backlog(self, client: Client) -> None:
         """Note that the client has sent much at once."""

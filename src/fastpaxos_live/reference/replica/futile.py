@@ -2,7 +2,7 @@
 
 If no write is under way, and the mere presence of its keys shows that a write will do nothing, its own function answers
 it as a read. That holds only for pops from missing keys, and for SET NX of a key that exists; in a session only if the
-request is sent once (docs/internals/proxy.md). The rule is narrow for these reasons:
+request is sent once. The rule is narrow for these reasons:
 
 * Behind a write in flight, the request could overtake that: a push times out, and a pop on a new connection finds
   nothing.

@@ -120,7 +120,7 @@ class Held:
             self.replies.scheduler.queue(client)
 
     def _withdraw(self, client: Client, reason: int) -> None:
-        if not client.can_withdraw or client.hearing != machine.HEARING_ALL:
+        if not client.can_withdraw or client.hearing != machine.HEARING_ALL or client.step is not None:
             is_lost = reason != MASTER_CHANGED or client.writes > 0
             self.replies.end(client, is_lost and machine.connection_hears(client), reason)
             return

@@ -9,12 +9,11 @@ changed. It also happens to a read beyond a budget, since applying an entry can'
 return or scan 4 MiB for a stream, and 16 MiB for an entry.
 """
 
-from collections.abc import Iterator
 from typing import NamedTuple
 
-from ...codec.ops import op_code, op_decode, op_encode, op_has, op_places, op_size
+from ...codec.ops import op_encode, op_has, op_size
 from ...codec.reply import OK, null_array
-from ...spec.formats import ITEM_BYTES, MARK_BYTES, VALUE_BYTES, MarkRecord, packing
+from ...spec.formats import MARK_BYTES, PROXY_RECORD_BYTES, VALUE_BYTES, MarkRecord, packing
 from ...spec.limits import BATCH_REPLIES_MAX, LOGGED_REPLY_BYTES_MAX, OWN_REPLIES_BYTES_MAX
 from ...spec.operations import COST_MAX, OP_MARKS, PUBLISHES
 from ..commands.apply import run
@@ -24,6 +23,7 @@ from ..store.databases import Databases
 from . import connection as machine
 from .client import KEPT_ECHO, KEPT_TESTED, KEPT_WATCH, Batch, Client, Clients
 from .messages import Messages
+from .outcomes import TAG, Outcomes, marks_in
 from .replies import ERR_NOT_DONE, MASTER_CHANGED
 
 _RECORD = packing(MarkRecord)
@@ -48,14 +48,14 @@ def _next_mark(client: Client, at: int, writes: int) -> Mark:
 
 
 def _add(batch: Batch, mark: Mark, reply: bytes) -> None:
-    batch.marks.append((_RECORD.pack(*mark), reply))
-    batch.marks_bytes += ITEM_BYTES + MARK_BYTES + len(reply)
+    batch.add_mark(_RECORD.pack(*mark), reply)
 
 
 def mark_write(batch: Batch, client: Client, at: int) -> None:
     """Mark the batch's last operation, which begins at `at`, before its client gets the hook."""
     mark = _next_mark(client, at, 1)
-    last = Mark(*_RECORD.unpack(batch.marks[-1][0])) if batch.marks and batch.marked_until == at else None
+    is_next = batch.marks and batch.marked_until == at and len(batch.marks[-1][0]) == MARK_BYTES
+    last = Mark(*_RECORD.unpack(batch.marks[-1][0])) if is_next else None
     if last and last.writes and last._replace(request=last.request + last.writes)[:3] == mark[:3]:
         batch.marks[-1] = _RECORD.pack(*last._replace(writes=last.writes + 1)), b""
     else:
@@ -70,33 +70,31 @@ def mark_script(batch: Batch, client: Client, at: int, reply: bytes) -> None:
 
 def marks_of(batch: Batch) -> bytes:
     """Return what follows the writes in the batch's log entry."""
-    return op_encode(OP_MARKS, 0, 0, batch.marks) if batch.marks else b""
+    return op_encode(OP_MARKS, 0, 0, batch.marks + [(b"", TAG)] * batch.has_steps) if batch.marks else b""
 
 
 # --- at the origin
 class Applier:
     """Applies the entries of other masters, and makes the replies that this replica's clients still wait for."""
 
-    def __init__(self, dbs: Databases, clients: Clients, messages: Messages) -> None:
-        self.dbs, self.clients, self.messages = dbs, clients, messages
+    def __init__(self, dbs: Databases, clients: Clients, messages: Messages, outcomes: Outcomes) -> None:
+        self.dbs, self.clients, self.messages, self.outcomes = dbs, clients, messages, outcomes
         self.read_bytes = self.read_cost = 0  # bounds of the reads that have run within the current entry
 
     def apply(self, value: bytes, time_ms: int) -> None:
         """Run the operations of a log entry."""
         at, self.read_bytes, self.read_cost = VALUE_BYTES, 0, 0
-        for mark, reply in self._own_marks(value):
-            client = self.clients.local.get(mark.stream & _ID_MASK)
-            if client is not None and _awaits(client, mark):
-                at = self._run_until(value, at, mark.at, time_ms)
-                at = self._answer(client, mark, reply, value, at, time_ms)
-                self.clients.account(client)
+        for key, reply in marks_in(value) if self.clients.origin or value.endswith(TAG) else ():
+            if len(key) == PROXY_RECORD_BYTES:
+                at = self._run_until(value, at, self.outcomes.take(key, reply), time_ms)
+                at = self.outcomes.run_unasked(value, at, time_ms)
+            elif len(key) == MARK_BYTES and 0 < (mark := Mark(*_RECORD.unpack(key))).origin == self.clients.origin:
+                client = self.clients.local.get(mark.stream & _ID_MASK)
+                if client is not None and _awaits(client, mark):
+                    at = self._run_until(value, at, mark.at, time_ms)
+                    at = self._answer(client, mark, reply, value, at, time_ms)
+                    self.clients.account(client)
         self._run_until(value, at, len(value), time_ms)
-
-    def _own_marks(self, value: bytes) -> Iterator[tuple[Mark, bytes]]:
-        for at in op_places(value, VALUE_BYTES) if self.clients.origin else ():
-            for key, reply in op_decode(value, at).items if op_code(value, at) == OP_MARKS else ():
-                if len(key) == MARK_BYTES and (mark := Mark(*_RECORD.unpack(key))).origin == self.clients.origin:
-                    yield mark, reply
 
     def _run_until(self, value: bytes, at: int, end: int, time_ms: int) -> int:
         while at < min(end, len(value)):

@@ -10,9 +10,19 @@ from ..commands.scan import Listing, list_step
 from ..log.paxos import PaxosLog
 from ..store.databases import Databases
 from . import connection as machine
+from . import proxied
 from .admission import Admission
 from .batch import Batches
-from .client import LATE_READ_HOOK, READ_HOOK, Client, Clients, Scheduler, is_exec, is_listing
+from .client import (
+    LATE_READ_HOOK,
+    MARKED_READ_HOOK,
+    READ_HOOK,
+    Client,
+    Clients,
+    Scheduler,
+    is_exec,
+    is_listing,
+)
 from .clock import Clock
 from .forward import Forwarding
 from .replies import Replies
@@ -47,6 +57,8 @@ class Reads:
             return what == machine.DO_RUN and self._list_keys(client)
         if what == machine.DO_HOOK:
             assert client.batch is not None
+            if proxied.wants_mark(client) and not self.batches.is_disk_full(len(client.data), LEFT_BY_READS):
+                return self._log_read(client)
             if client.batch is self.batches.open:
                 return self.admission.admit_deferred_read(client, client.batch, READ_HOOK)
             if asks_time(client.data, 0) or _publishes_after_tests(client.data):
@@ -60,6 +72,24 @@ class Reads:
             return self._read_through_log(client)
         data = renew(self.dbs, self.log, self.batches, client.data, True) if is_exec(client) else client.data
         self.replies.read(client, client.command, data, self.clock.shown_ms(), hold=True)
+        return True
+
+    def publish_marked(self, client: Client) -> bool:
+        """Log a read that publishes, since its proxy must learn whether that has happened."""
+        if not machine.connection_read(client):
+            return False
+        if self.batches.is_disk_full(len(client.data), LEFT_BY_READS):
+            return self.admission.refuse(client, self.batches.disk_error())
+        if not client.pending and self.admission.admit_read(client):
+            return self.admission.take_costly(client)
+        return self._log_read(client)
+
+    def _log_read(self, client: Client) -> bool:
+        batch = self.batches.open
+        has_room = len(batch.body) + batch.marks_bytes < self.config["batch_bytes"]
+        if not has_room or not self.admission.admit_deferred_read(client, batch, MARKED_READ_HOOK):
+            return False if client.pending else self.admission.wait(client)
+        self.admission.admitted_at = self.clock.now
         return True
 
     def _is_ahead(self, read: bytes) -> bool:

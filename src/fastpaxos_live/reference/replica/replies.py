@@ -15,7 +15,7 @@ from ..commands.follow import is_replica
 from ..commands.request import NOTHING
 from ..store.databases import Databases
 from . import connection as machine
-from .client import LITERAL_HOOK, Client, Clients, Scheduler
+from .client import LITERAL_HOOK, Batch, Client, Clients, Scheduler
 from .local import Local
 from .messages import Messages
 
@@ -72,20 +72,24 @@ class Replies:
         if not machine.connection_hears(client):
             run(self.dbs, data, at, time_ms, client.resp, None)
             return False
-        client.replies += 1
-        before = len(client.output)
         if client.marks:
             self.pushes.take_changes()
-        run(self.dbs, data, at, time_ms, client.resp, client.output)
+        run(self.dbs, data, at, time_ms, client.resp, reply := bytearray())
+        self.deliver(client, command, data[at : at + op_size(data, at)] if client.marks else b"", bytes(reply), parts)
+        return True
+
+    def deliver(self, client: Client, command: str, operation: bytes, reply: bytes, parts: bytes) -> None:
+        """Write the reply of an operation that has just been executed."""
+        before = len(client.output)
+        client.replies += 1
+        client.output += reply
         if client.marks:
-            self.pushes.note_operation(client, data[at : at + op_size(data, at)], is_executed=True)
-        reply = bytes(client.output[before:])
+            self.pushes.note_operation(client, operation, is_executed=True)
         client.note_exec_reply(len(reply))
         client.counts.result(reply, command, parts, self.dbs.shared)
         if client.waiter is not None and self.take_reply(client, reply, True, 0):
             del client.output[before:]
             client.replies -= 1
-        return True
 
     def write_result(self, client: Client, command: str, reply: bytes) -> None:
         """Write the reply of a request that was executed earlier, such as a script."""
@@ -114,7 +118,7 @@ class Replies:
         if client.connection == machine.CONNECTION_GONE or not machine.connection_quiet(client):
             return
         client.batch = None
-        client.hooked_reads = client.hooked_bytes = client.stream.request_bytes = 0
+        client.hooked_bytes = client.stream.request_bytes = 0
         what = machine.connection_settled(client)
         if what & machine.DO_OMIT:
             self.omit(client)
@@ -198,6 +202,14 @@ class Replies:
         has_writes = client.writes > 0 and machine.connection_hears(client)
         self.end(client, has_writes, reason, drops_replies)
 
+    def close_bound(self, batch: Batch) -> bool:
+        """Close the bound connections that wait for a batch that has no effect; return whether it has any."""
+        bound = [client for _, client, _, _ in batch.hooks if client.step is not None]
+        for client in bound:
+            if machine.connection_hears(client):
+                self.close(client, MASTER_CHANGED)
+        return bool(bound)
+
     def let_go(self, client: Client) -> None:
         """Close the connection of a dismissed client, if it could send its whole pipeline again without harm."""
         if not client.is_dismissed or client.writes or client.may_continue or client.output or client.pushes:
@@ -213,7 +225,7 @@ class Replies:
         what = machine.connection_lost(client) if is_lost else machine.connection_close(client)
         what |= machine.DO_DROP if drops_replies else 0
         unknown = max(client.open_requests() + is_calling, client.queue.is_withheld)
-        tells = what & machine.DO_TELL
+        tells = what & machine.DO_TELL and client.step is None  # a proxy settles its step instead
         if what & machine.DO_DROP:
             unknown += client.replies
             tells = tells and not client.is_within_reply  # an error would pass for data there

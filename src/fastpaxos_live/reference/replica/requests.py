@@ -24,7 +24,7 @@ from ..commands.request import ALIEN, CALL, NOTHING, READ, REPLY, SELECT, UNWATC
 from ..log.paxos import PaxosLog
 from ..store.databases import Databases
 from . import connection as machine
-from . import echoes
+from . import echoes, proxied
 from .access import Access
 from .admission import LEVEL_AWAITED, LEVEL_PASSED_ON, Admission
 from .blocking import Blocking, may_block
@@ -32,6 +32,7 @@ from .client import (
     NEEDS_COPIES,
     NEEDS_LEVEL,
     NEEDS_LONG_STEP,
+    NEEDS_MARK,
     NEEDS_OUTCOME,
     NEEDS_SCRIPT,
     NEEDS_TRIES,
@@ -102,6 +103,9 @@ class Requests:
             fresh = client.kind == NOTHING
             if fresh and not self._parse(client):
                 break
+            if client.kind == NOTHING:  # a proxy's STEP, or a request behind a cut
+                self.scheduler.charge(WORK_REQUEST + client.consumed)
+                continue
             if not fresh and client.kind == REPLY:
                 client.data = self.replies.local.renewed(client.command, client.data)
             replied = len(client.output)
@@ -115,6 +119,8 @@ class Requests:
             scans = _looks_up(client) and takes_long(client.data)  # a read may scan values without returning them
             handled = len(client.output) - replied + (read_work(self.dbs, client.data) if scans else 0)
             self.tap.take(client, self._charge(client, handled), replied, fresh)
+            if client.step is not None:
+                proxied.note_reply(client, replied)
             client.kind = NOTHING
             client.waiting_since = client.reply_bound = client.new_keys = 0
             if machine.connection_begun(client):
@@ -153,6 +159,8 @@ class Requests:
             return False
         client.consumed, client.listing, client.needs = parser.consumed, None, 0
         rejected = False
+        if client.step is not None and proxied.skips(client, status == TOO_LARGE):
+            return True
         if status == TOO_LARGE:
             client.command = ""
             self.admission.admit_request(client, oversized=True)
@@ -162,6 +170,8 @@ class Requests:
             client.kind, client.data = encode(parser.args, client.resp, parser.value_bytes_max, client.database)
             name = parser.args[0].upper()
             client.command = name.lower().decode() if name in COMMANDS else ""
+            if client.step is not None and proxied.cuts(self.replies, client):
+                return True
             if client.kind == CALL:
                 self.replies.local.answer(client, self.log.quorum())
             if client.kind == ALIEN:
@@ -182,7 +192,7 @@ class Requests:
             if client.marks:
                 self.replies.pushes.follow_caching(client)
         if client.kind in (READ, WRITE):
-            client.needs |= self._needs_of(client.data)
+            client.needs |= self._needs_of(client)
         elif client.kind == REPLY and client.command in _UNFOLDING and client.data[:1] == b"-":
             self.scheduler.charge(WORK_REFUSED)
             self.scheduler.heaviest = max(self.scheduler.heaviest, WORK_REFUSED)
@@ -191,8 +201,11 @@ class Requests:
             client.counts.request(client.command, error, rejected or error and not has_arity(client))
         return True
 
-    def _needs_of(self, operation: bytes) -> int:
+    def _needs_of(self, client: Client) -> int:
+        operation = client.data
         needs = NEEDS_LEVEL * (op_level(operation) > self.log.level_served())
+        if client.step is not None and client.kind == READ and op_has(operation, PUBLISHES):
+            needs |= NEEDS_MARK | NEEDS_COPIES * bool(client.queue.late)  # no replica could compute late notes
         if op_code(operation, 0) == OP_SESSION and not is_repeatable(operation):
             needs |= NEEDS_COPIES  # replicas would compute different replies, so the master logs its own
         if op_code(operation, 0) == OP_MULTIOP and is_pipelined(operation):
@@ -292,15 +305,21 @@ class Requests:
             if client.kind == WATCH:
                 error = clustering.refusal(client.data)
                 return self.admission.refuse(client, error) if error else self.transactions.watch(client)
-            is_read = client.kind == READ and (not client.needs & NEEDS_COPIES or self.admission.lacks_disk(client))
-            return self.reads.read(client) if is_read else self.admission.admit_write(client)
+            if client.kind == READ and client.needs & NEEDS_MARK:
+                if not client.needs & NEEDS_COPIES:
+                    return self.reads.publish_marked(client)
+            elif client.kind == READ and (not client.needs & NEEDS_COPIES or self.admission.lacks_disk(client)):
+                return self.reads.read(client)
+            return self.admission.admit_write(client)
+        if client.step is not None:  # it ends with the mastership, and is never forwarded
+            return self.scheduler.park(client, WAITS_TURN)
         if client.kind == READ and self.log.holds_sub_lease() and not clustering.is_alert():
             return self.follower_reads.read(client)
         return self.admission.route(client)
 
     def _refuse_stopping(self, client: Client) -> bool:
-        # A client that ignores its replies can learn of the stop only from the end of its connection.
-        if not client.ignores_replies or client.waiter is not None:  # `Blocking` closes the connections of waiters
+        # A proxy, and a client that ignores its replies, learn of the stop from the end of their connections.
+        if not (client.ignores_replies or client.step) or client.waiter is not None:  # `Blocking` closes waiters
             return self.admission.refuse(client, stopping_error(client))
         if machine.connection_quiet(client):  # otherwise its outstanding replies wake the client later
             self.replies.close(client, CLOSED)
@@ -381,7 +400,7 @@ class Requests:
         self.call_work += sum(map(len, replies))
         self.transactions.exec_answered(client, replies, late)
         if client.kind in (READ, WRITE):
-            client.needs |= self._needs_of(client.data)
+            client.needs |= self._needs_of(client)
         if client.marks:
             self.replies.pushes.follow_caching(client)
         client.is_unchecked, client.stuck_at = True, self.tap.clock.now

@@ -58,6 +58,7 @@ from ..commands.request import NOTHING
 from ..commands.sessions import unrecorded
 from ..log.paxos import PaxosLog
 from ..store.databases import Databases
+from . import proxied
 from .admission import Admission
 from .batch import Batches
 from .client import (
@@ -319,7 +320,9 @@ class Scripts:
         batch.force = True  # also without writes: that the batch is chosen proves that the script saw the last state
         batch.reply_bytes += len(reply)
         client.hooked_bytes += len(reply)
-        if client.peer and client.stream.number:
+        if client.step is not None:
+            proxied.mark_script(batch, client, reply, bool(writes))
+        elif client.peer and client.stream.number:
             if writes and op_code(data, 0) in PARTS and op_code(data, 0) not in SCRIPTS:
                 mark_write(batch, client, first)  # the origin can make its reply, however long that is
             # Without a mark, a script that only read gets an error there if the master dies after a later write.

@@ -16,6 +16,7 @@ from ...spec.operations import SCRIPT_COST_MAX
 from ..commands.apply import operations_level, value_is_sound
 from ..log.paxos import PaxosLog
 from ..store.databases import Databases
+from . import proxied
 from .access import Access
 from .admission import Admission, ClientLimits
 from .batch import Batches
@@ -189,7 +190,7 @@ class ReplicaState:
 
     def memory_used(self) -> int:
         data = self.dbs.memory + self.dbs.shared.feed.memory + (self.dbs.uses.memory if self.dbs.uses else 0)
-        return data + self.log.memory() + self.clients.bytes + self.forwarding.memory()
+        return data + self.log.memory() + self.clients.bytes + self.forwarding.memory() + self.batches.outcomes.memory()
 
     def _time_out(self) -> None:
         if self.times.now >= self.timeouts_at:
@@ -283,6 +284,7 @@ class ReplicaState:
     def on_role(self) -> None:
         if self.dbs.shared.cluster.map:
             self.pushes.note_cluster()
+        proxied.close_others(self.replies, self.batches.opened if self.log.serving() else 0)
         if self.log.serving():
             self.elections += 1
             self.replies.local.searched = 0

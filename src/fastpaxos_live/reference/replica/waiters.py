@@ -30,7 +30,7 @@ from ...codec.ops import op_code, op_database, op_parts, op_places
 from ...codec.slots import key_slot
 from ...spec import events
 from ...spec.formats import STREAM_WINDOW
-from ...spec.limits import INSTANCE_MAX, WORK_TRY
+from ...spec.limits import INSTANCE_MAX, WAITS_US, WORK_TRY
 from ...spec.operations import OP_SESSION
 from ...spec.types.blocking import (
     ANNOUNCE_US,
@@ -177,7 +177,8 @@ class Waiters:
 
     def _add_deadline(self, waiter: Waiter) -> None:
         if waiter.asks_at <= self.clock.now:
-            waiter.asks_at = self.clock.now + SESSION_TRY_US if waiter.in_session else INSTANCE_MAX
+            tells_at = INSTANCE_MAX if waiter.client.step is None else self.clock.now + WAITS_US
+            waiter.asks_at = self.clock.now + SESSION_TRY_US if waiter.in_session else tells_at
         looks_at = self.clock.now + IDLE_LOOK_US if waiter.idle_ms >= 0 else INSTANCE_MAX
         if (deadline := min(waiter.ends_at, waiter.asks_at, looks_at)) < INSTANCE_MAX:
             self._set_deadline(waiter, deadline)
@@ -286,13 +287,16 @@ class Waiters:
 
     # --- time
     def time_out(self) -> None:
-        """Give a turn to the waiters whose time is up, that have to ask their session, or that can claim an entry."""
+        """Give a turn to waiters whose time is up, that must ask a session or tell a proxy, or can claim an entry."""
         while self.deadlines and self.deadlines[0][0] <= self.clock.now:
             waiter = self.deadlines[0][2]
             self._drop_deadline(waiter)
             if self.clock.now < waiter.ends_at:
-                if self.clock.now >= waiter.asks_at or self._can_claim(waiter):
+                is_due = self.clock.now >= waiter.asks_at
+                if is_due and waiter.in_session or self._can_claim(waiter):
                     self.wake(waiter)
+                elif is_due:
+                    self.scheduler.queue(waiter.client)
                 self._add_deadline(waiter)
                 continue
             waiter.ending = waiter.ending or UNBLOCK_TIMEOUT

@@ -24,6 +24,7 @@ from ...spec.levels import LEVEL_MIN
 from ...spec.rights import USERS_SETTINGS
 from ..arguments import SYNTAX, Args, c_text, matcher, text
 from ..cell import Cell
+from ..clients import Client
 from ..rate_limit import LogLimit
 from ..reply import OK, CommandError
 from ..request import Request
@@ -100,8 +101,8 @@ class ConfigCommands:
         logged = {name: value for name, value in changed.items() if name in OF_CELL}
         own = {name: value for name, value in changed.items() if name not in logged}
         if logged:
-            await self._admit(request, logged)
-            await request.shield(self._change(request.client.login, logged, (), own))
+            await self._cell.require_level(request, _level_of(logged))
+            await request.shield(self._change(request.client, logged, (), own))
         else:
             self._settings.change(own)
         return OK
@@ -139,8 +140,8 @@ class ConfigCommands:
         if not seconds.isdigit() or len(seconds) > len(str(SECONDS_MAX)) or int(seconds) > SECONDS_MAX:
             raise CommandError(f"ERR a trial lasts 0 to {SECONDS_MAX} whole seconds")
         tried = self._parsed(request, request.args[3:], tried_named)
-        await self._admit(request, tried)
-        await request.shield(self._try(request.client.login, tried, int(seconds)))
+        await self._cell.require_level(request, _level_of(tried))
+        await request.shield(self._try(request.client, tried, int(seconds)))
         return OK
 
     def _parsed(self, request: Request, pairs: Args, name_of: Callable[[str], str]) -> dict[str, str]:
@@ -159,8 +160,8 @@ class ConfigCommands:
         return await self._change_for_operator(request, {}, _names(request.args[2:], setting_named))
 
     async def _change_for_operator(self, request: Request, changed: dict[str, str], reset: Collection[str]) -> object:
-        await self._admit(request, changed)
-        await request.shield(self._change(request.client.login, changed, reset, {}))
+        await self._cell.require_level(request, _level_of(changed))
+        await request.shield(self._change(request.client, changed, reset, {}))
         return OK
 
     def _warn_if_empty(self, request: Request, name: str, value: str, changed: dict[str, str]) -> None:
@@ -169,22 +170,20 @@ class ConfigCommands:
             self._host.runtime.log.warning("an empty size counts as 0", name=name, client=request.client.address)
 
     # --- changes in the log
-    async def _admit(self, request: Request, changed: dict[str, str]) -> None:
-        await self._cell.require_level(request, _level_of(changed))
-        self._table.refuse_given_up(request.client)
-
-    async def _change(self, login: int, changed: dict[str, str], reset: Collection[str], own: dict[str, str]) -> None:
+    async def _change(
+        self, client: Client, changed: dict[str, str], reset: Collection[str], own: dict[str, str]
+    ) -> None:
         # Logs a change. If that succeeds, the values in `own` come into force at this replica.
-        await self._table.store(login, USERS_SETTINGS, partial(self._edit, changed, reset))
+        await self._table.store(client.login, USERS_SETTINGS, partial(self._edit, changed, reset), client)
         if FSYNC_POLICY in (*changed, *reset):
-            await self._confirm_policy(login)
+            await self._confirm_policy(client.login)
         self._follow()
         if own:
             self._settings.change(own)
 
-    async def _try(self, login: int, tried: dict[str, str], seconds: int) -> None:
-        await self._table.store(login, USERS_SETTINGS, partial(self._trials.begin, tried, seconds))
-        await self._confirm_policy(login)  # also the end of the trial before may have changed the policy
+    async def _try(self, client: Client, tried: dict[str, str], seconds: int) -> None:
+        await self._table.store(client.login, USERS_SETTINGS, partial(self._trials.begin, tried, seconds), client)
+        await self._confirm_policy(client.login)  # also the end of the trial before may have changed the policy
         self._follow()
 
     async def _confirm_policy(self, login: int) -> None:

@@ -81,8 +81,7 @@ class UserCommands:
             edit(Book.of(self._gate.users().rest))  # so that a mistake waits for no other change
         except BadRule as error:
             raise CommandError(f"ERR {error}") from None
-        self._table.refuse_given_up(client)
-        book = await self._table.store(client.login, flags, edit)
+        book = await self._table.store(client.login, flags, edit, client)
         if client.is_open:
             self._renew_login(client, book)
         log(book, {"by": client.user, "client": client.address})

@@ -1,5 +1,6 @@
 """Requests as tools may see them: without those that were refused, and without secrets."""
 
+from ...request_keys import parts
 from ...spec.commands import COMMANDS
 
 REDACTED = b"(redacted)"
@@ -24,6 +25,22 @@ def is_refusal(error: bytes) -> bool:
     return error.startswith(REFUSALS)
 
 
+def unwrapped(args: list[bytes]) -> list[list[bytes]]:
+    """Return a request that was accepted as the requests that a client of Redis would have sent for it."""
+    if args[0].lower() == b"fpl.session" and args[1][:1].isdigit():
+        args = args[3:]
+    if args[0].lower() != b"fpl.multiop":
+        return [args]
+    found, at = [], 1
+    for part in parts(args):
+        if args[at].upper() != b"THEN":  # Redis has no such tests
+            return [args]
+        found.append([*part])
+        at += 2 + len(part)
+    is_pipelined = at < len(args)
+    return [args] if not found else found if is_pipelined else [[b"MULTI"], *found, [b"EXEC"]]
+
+
 def redacted(name: str, args: list[bytes]) -> list[bytes]:
     """Return a request of that command or subcommand without its passwords, and without the users that they are for."""
     secret: range | set[int]
@@ -34,6 +51,8 @@ def redacted(name: str, args: list[bytes]) -> list[bytes]:
             secret = range(2, len(args))
         case "hello":
             secret = {at + 1 + more for at, word in enumerate(args) if word.upper() == b"AUTH" for more in (0, 1)}
+        case "fpl.proxy|bind" | "fpl.proxy|settle":  # the id is the right to a connection's replies
+            secret = {2}
         case "config|set":
             secret = {at + 1 for at in range(2, len(args)) if args[at].lower() in SECRET_SETTINGS}
         case _:

@@ -11,7 +11,7 @@ from ..rate_limit import LogLimit
 from ..system import System
 from .monitor import Monitors
 from .pause import ClientPause
-from .requests import FLAGS, is_refusal, redacted
+from .requests import FLAGS, is_refusal, redacted, unwrapped
 from .slowlog import SlowLog, shortened
 from .spikes import Spikes
 from .timings import Timing
@@ -125,15 +125,18 @@ class Tools:
 
     def _on_tapped(self, request: Tapped, scripted: list[Tapped]) -> None:
         conn, peer, database, in_multi, error, args = request
+        *inner, args = [args] if error else unwrapped(args)
         name = args[0].lower().decode()
         if not peer and not in_multi:
             self.monitors.end_transaction(conn, is_executed=name == "exec" and not error)
         if not self.monitors.conns:
             return
+        source = self._address_of(peer) if peer else self._clients[conn].address
+        for part in inner:
+            self.monitors.show(source, database, part[0].lower().decode(), part)
         if name == "exec":
             self._show_scripted(scripted)
         if not error or not is_refusal(error):
-            source = self._address_of(peer) if peer else self._clients[conn].address
             self.monitors.show(source, database, name, args, conn if in_multi and name not in NEVER_QUEUED else None)
         if scripted and name != "exec":
             self._show_scripted(scripted)

@@ -6,6 +6,7 @@ other write.
 """
 
 from collections.abc import Callable
+from contextlib import suppress
 
 from ...codec.users import request_of
 from ...interfaces import ReplicaDriver
@@ -27,7 +28,6 @@ STORED = b"*1\r\n:1\r\n"
 OUTDATED = b"*1\r\n:0\r\n"
 ABORTED = "EXECABORT Transaction discarded because of: "
 LOST = "UNKNOWN the connection broke, it is not known whether this was done"
-GIVEN_UP = "TRYAGAIN the client hung up during an outage, nothing was done"
 CROWDED = "TRYAGAIN users or settings were changed at another replica meanwhile, nothing was done"
 
 Send = Callable[[int, bytes, Callable[[bytes], None]], None]
@@ -43,24 +43,30 @@ class UserTable:
         self._conditions = conditions
         self._send = send
         self._lock = Lock()
+        self._asker: Client | None = None  # of the present change
 
-    def refuse_given_up(self, client: Client) -> None:
-        """Raise CommandError if the core would refuse a write of this client: it can't tell whose table it gets."""
-        if client.is_open and self._replica.is_given_up(client.conn):
-            raise CommandError(GIVEN_UP)
+    def adopt(self, conn: int) -> None:
+        """Take the connection on which the present change travels."""
+        if self._asker is not None:
+            with suppress(KeyError):  # the edge has closed it, and not yet reported that
+                if self._asker.is_open:
+                    return self._replica.appoint(conn, self._asker.conn)
+            self._replica.cut_client(conn)
 
     def is_busy(self) -> bool:
         """Return whether a change is under way."""
         return len(self._lock) > 0
 
-    async def store(self, login: int, flags: int, edit: Callable[[Book], None]) -> Book:
+    async def store(self, login: int, flags: int, edit: Callable[[Book], None], asker: Client | None = None) -> Book:
         """Have the cell store an edited table, and return its users and settings. Raises CommandError.
 
-        `flags` are those of OP_USERS. `edit` may raise BadRule, and runs again if another change comes first.
+        `flags` are those of OP_USERS. `edit` may raise BadRule, and runs again if another change comes first. As
+        for any write, the change does not begin once its `asker` is gone, or has given up.
         """
         if len(self._lock) >= WAITING_MAX:
             raise CommandError.of(ERR_USERS_BUSY)
         async with self._lock:
+            self._asker = asker
             for _ in range(TRIES_MAX):
                 revision = self._gate.users().revision
                 book, table = self._edited(edit)
