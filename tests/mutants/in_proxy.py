@@ -2,7 +2,8 @@
 
 from fastpaxos_live.mutants.core_mutant import Mutant
 
-MOVING, CONVERSATION, HISTORY = "proxy/moving", "proxy/conversation", "host/pushes/history"
+CONVERSATION, COMMANDS, HISTORY = "proxy/conversation", "service/commands/proxy", "host/pushes/history"
+PROXIED = "reference/replica/proxied"
 
 
 def _in(name: str, module: str, old: str, new: str) -> Mutant:
@@ -10,63 +11,48 @@ def _in(name: str, module: str, old: str, new: str) -> Mutant:
 
 
 MUTANTS = (
-    _in(
-        "the proxy repeats a write without settling it",
-        MOVING,
-        "return settled if is_done else None",
-        "return None",
-    ),
-    _in(
-        "the proxy's pops are outside of sessions",
-        CONVERSATION,
-        "            if kind_of(words) == kinds.WRITE:\n",
-        "            if False:\n",
-    ),
-    _in("the proxy forgets the database", MOVING, "requests, reply = self.state.greeting(),", "requests, reply = [],"),
+    _in("the proxy repeats a write without settling it", CONVERSATION, "link.step and link.done < end:", "False:"),
+    _in("the proxy forgets the database", CONVERSATION, "for words in state.settings()]", "for words in []]"),
     _in("the proxy stays with a master that has a successor", "proxy/master", "            self._on_move()\n", ""),
     _in(
-        "the proxy repeats the reads of a group by themselves",
-        MOVING,
-        "            return self.finish(reply)\n        self.abandon()\n        if reply is not None:",
-        "            if count > 1 and reply[:1] == b'*' and all(self.kind(at) <= 1 for at in range(count)):\n"
-        "                from ._relay import elements\n"
-        "                parts = elements(elements(reply)[1])\n"
-        "                for at, words in enumerate(self.peek(count)):\n"
-        "                    parts[at] = parts[at] if self.kind(at) else await self.repeated(words)\n"
-        "                reply = b'*2\\r\\n*0\\r\\n*%d\\r\\n' % count + b''.join(parts)\n"
-        "            return self.finish(reply)\n        self.abandon()\n        if reply is not None:",
-    ),
-    _in("the proxy executes a transaction whose watch is lost", CONVERSATION, " or has_lost_watch:", ":"),
-    _in(
-        "the proxy answers null to a watched EXEC without settling it",
-        MOVING,
-        "        await self.interrupted(reply)\n        breaks,",
-        "        await self.interrupted(reply)\n        if self.is_watching and self.peek() == [[b'EXEC']]:\n"
-        "            return None\n        breaks,",
+        "the proxy executes a transaction whose watch is lost",
+        CONVERSATION,
+        "stages = self._binding(link.is_watching)",
+        "stages = self._binding(False)",
     ),
     _in(
-        "the proxy takes a session that is gone for a write that is not done",
-        MOVING,
-        "        if settled is None or may_refuse",
-        "        if settled == ERR_NO_SESSION:\n            return None\n        if settled is None or may_refuse",
+        "the proxy takes an instance for its step only when it settles",
+        CONVERSATION,
+        "self._send(settle)",
+        'self._send([*settle[:-1], b"%d" % (1 << 60)])',
+    ),
+    _in("an outcome that is gone counts as not done", COMMANDS, "if since >= self._replica.settling().horizon", "if 1"),
+    _in(
+        "a step is settled before its entries are applied",
+        COMMANDS,
+        "        is_sealed = await",
+        "        return\n        is_sealed = await",
     ),
     _in(
-        "the proxy gives a session back before it is settled",
-        MOVING,
-        "        await self.interrupted(reply)\n        breaks,",
-        "        self.give_back(session)\n        number, session = session.number, Session(session.id)\n"
-        "        session.number, self.give_back = number, lambda _: delattr(self, 'give_back')\n"
-        "        await self.interrupted(reply)\n        breaks,",
+        "a write follows a request that has no mark",
+        PROXIED,
+        "    if step.covered + 1 == step.parsed <= step.count:\n",
+        "    step.covered, step.known_count, step.known = step.parsed - 1, 0, bytearray()\n    if True:\n",
     ),
-    _in("the proxy gives a session to another user", CONVERSATION, "setdefault(state.user, [])", "setdefault(b'', [])"),
     _in(
-        "the proxy takes a script's error for that of SETTLE",
-        MOVING,
-        'settled != ERR_SETTLED + self.shared.token + b"\\r\\n"',
-        "not settled.startswith(ERR_SETTLED)",
+        "a bound connection outlasts its mastership",
+        PROXIED,
+        "and machine.connection_hears(client):\n            replies.close(client, MASTER_CHANGED)",
+        "and machine.connection_hears(client):\n            client.step = None",
     ),
-    _in("the proxy waits the whole time again after a move", CONVERSATION, "ends_at - now()", "wait.seconds"),
-    _in("the proxy leaves a cache as it is after a move", MOVING, "self.client.write(INVALIDATE_ALL)", "pass"),
+    _in(
+        "the proxy waits the whole time again after a move",
+        CONVERSATION,
+        "        if wait.seconds < inf:\n",
+        "        if False:\n",
+    ),
+    _in("the proxy leaves a cache as it is after a move", CONVERSATION, "client.write(INVALIDATE_ALL)", "client"),
+    _in("the proxy resumes no subscriber", CONVERSATION, "    if not link.position:\n", "    if True:\n"),
     _in(
         "a script that is sent once keeps no reply, although it has written",
         "scripts/runner",

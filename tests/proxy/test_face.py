@@ -4,6 +4,7 @@ import re
 from dataclasses import replace
 
 from tests.access import guarded
+from tests.kit.proxies import Connection
 
 NO_CLUSTER = b"-ERR This instance has cluster support disabled\r\n"
 
@@ -40,6 +41,12 @@ def test_a_connection_of_a_proxy_sees_one_redis_and_others_see_the_cell():
         info = direct.ask("INFO")
         assert b"redis_mode:cluster" in info and (b"\nslave1:" if id == cell.serving else b"\nmaster_host:") in info
         assert direct.ask("SENTINEL MASTERS")[:1] == b"*"
+
+
+def test_a_client_of_a_real_proxy_sees_one_redis(proxy):
+    with Connection(proxy.port) as connection:
+        for check in assert_one_redis, assert_no_sentinel:
+            check(lambda line: connection.ask(*line.encode().split()))
 
 
 def test_a_standalone_cell_names_no_other_replica(monkeypatch):

@@ -24,6 +24,11 @@ def plain(port, **options):
     return redis.Redis(HOST, port, socket_timeout=WAIT_S, retry=Retry(NoBackoff(), 0), **options)
 
 
+def answers(port):
+    with Connection(port) as connection:
+        return connection.ask(b"PING") == b"+PONG\r\n"
+
+
 def strike(cell, fault):
     old = cell.master()
     if fault == "hand-over":
@@ -145,23 +150,16 @@ def test_a_subscriber_that_has_moved_counts_once(tmp_path, end):
 def test_without_a_master_nothing_of_a_transaction_or_behind_a_select_runs(tmp_path):
     with Cell(tmp_path, 1) as cell, proxy_to(cell.addresses(), "--wait", "1") as proxy:
         with Connection(proxy.port) as queued, Connection(proxy.port) as selecting:
-            assert queued.ask(b"PING") == b"+PONG\r\n"
-            cell.kill(1)
             assert queued.ask(b"MULTI") == b"+OK\r\n"
+            cell.kill(1)
+            assert queued.ask(b"INCR", b"n").startswith((b"-CLUSTERDOWN", b"-UNKNOWN")) and queued.is_closed()
             selecting.send(request(b"SELECT", b"1") + request(b"INCR", b"n"))
             assert selecting.reply().startswith(b"-CLUSTERDOWN") and selecting.is_closed()
             with Connection(proxy.port) as leaving:
                 leaving.send(request(b"INCR", b"n"))
             cell.start(1)
-            wait_until(lambda: plain(proxy.port).ping(), "the master")
-            assert queued.ask(b"INCR", b"n") == b"+QUEUED\r\n" and queued.ask(b"EXEC").startswith(b"-CLUSTERDOWN")
-            assert queued.ask(b"INCR", b"n") == b":1\r\n"
-
-
-def test_a_user_without_sessions_writes_all_the_same(alone, proxy, tmp_path):
-    alone.client(1).execute_command("ACL", "SETUSER", "bare", "on", ">x", "~*", "+@all", "-fpl.session")
-    client = plain(proxy.port, username="bare", password="x")
-    assert client.pipeline().incr("bare").incr("bare").execute() == [1, 2] and client.incr("bare") == 3
+            wait_until(lambda: answers(proxy.port), "the master")
+            assert plain(proxy.port).incr("n") == 1
 
 
 def test_a_stop_answers_what_has_come_and_removes_the_socket(alone, tmp_path):

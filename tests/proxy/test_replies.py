@@ -1,21 +1,22 @@
 """A client of the proxy gets the replies of a direct connection, wherever the connection to the master breaks."""
 
+import re
 import shlex
 import socket
-from itertools import count
+from itertools import count, takewhile
 from random import Random
 
 import pytest
 from tests.kit.proxies import Connection, Wire, proxy_to
 
-from fastpaxos_live.proxy.kinds import OF_RELAY, WRITE
+from fastpaxos_live.proxy.kinds import BY_NAME, WRITE
 from fastpaxos_live.testing import HOST, WAIT_S, request, wait_until
 
 STEPS = {
     "reads": "MGET a b; PING; EXISTS a",
     "a write": "INCR n",
-    "a group": "RPUSH l x; LRANGE l 0 -1; DEL l; INCR n; GET n",
-    "a refused group": "INCR n; SET a; INCR l m; INCR n",
+    "a mixed pipeline": "RPUSH l x; LRANGE l 0 -1; DEL l; INCR n; GET n",
+    "refusals": "INCR n; SET a; INCR l m; INCR n",
     "whole transactions": "MULTI; INCR n; TTL n; EXEC; INCR n; MULTI; GET n; EXEC",
     "a transaction with a pop": "MULTI; INCR n; BLPOP none 0; EXEC",
     "an aborted transaction": "MULTI; INCR n; NOTHING; EXEC; MULTI; INCR n; DISCARD",
@@ -26,6 +27,7 @@ STEPS = {
     "state": "SELECT 2; CLIENT SETNAME me; INCR n; CLIENT GETNAME; SELECT 0",
     "streams": "XADD s 1-1 f v; XGROUP CREATE s g 0; XREADGROUP GROUP g c BLOCK 0 STREAMS s >; XREAD STREAMS s 0",
 }
+OF_SERVER = b"info time lastsave lolwut role wait waitaof readonly readwrite asking fpl.cursor".split()
 OTHERS = [
     "WATCH n; INCR n; MULTI; INCR n; EXEC; WATCH n; GET n; MULTI; INCR n; EXEC; UNWATCH",
     "MULTI; SELECT 3; INCR n; EXEC; GET n; SELECT 0; EXEC; DISCARD; MULTI; MULTI; WATCH a; EXEC; MULTI; EXEC",
@@ -64,7 +66,7 @@ def test_replies_are_those_of_a_direct_connection(alone, proxy, resp, is_pipelin
 def test_each_command_of_the_relay_with_any_arguments(alone, proxy, fresh_seed, is_pipelined):
     random = Random(fresh_seed)
     drawn = b"spop srandmember hrandfield zrandmember randomkey scan keys xadd fpl.version fpl.epoch".split()
-    names = [name for name, kind in OF_RELAY.items() if kind <= WRITE and name not in drawn]
+    names = [name for name, kind in BY_NAME.items() if kind <= WRITE and name not in drawn and name not in OF_SERVER]
     names = [name for name in names if not any(word in name for word in (b"ttl", b"exp", b"setex", b"scan"))]
     requests = [
         [name, *random.choices([b"a", b"b", b"1", b"2", b"0", b"-1"], k=random.randrange(5))] for name in names * 6
@@ -82,12 +84,12 @@ def wired(alone):
     wire.close()
 
 
-def cut_runs(wired, resp, requests, direction, stride):
+def cut_runs(wired, resp, requests, direction, stride, is_pipelined=True):
     """Yield the replies with a cut at each byte."""
     wire, port = wired
     for at in count(0, stride):
         cuts = wire.cuts
-        found = replies(port, resp, requests, before=lambda at=at: wire.budgets.update({direction: at}))
+        found = replies(port, resp, requests, is_pipelined, lambda at=at: wire.budgets.update({direction: at}))
         wire.budgets.clear()
         if wire.cuts == cuts:
             assert at > 0
@@ -107,9 +109,8 @@ def test_a_cut_at_any_byte_changes_no_reply(alone, wired, direction, stride):
 
 @pytest.mark.parametrize("direction", ["up", "down"])
 def test_after_a_cut_a_watched_transaction_is_done_once_or_answers_null(wired, direction):
-    outcomes = {
-        tuple(found[-2:]) for found in cut_runs(wired, 2, words_of("WATCH n; MULTI; INCR n; EXEC"), direction, 3)
-    }
+    requests = words_of("WATCH n; MULTI; INCR n; EXEC")
+    outcomes = {tuple(found[-2:]) for found in cut_runs(wired, 2, requests, direction, 3, is_pipelined=False)}
     assert outcomes == {(b"*1\r\n:1\r\n", b"*2\r\n$1\r\n1\r\n$-1\r\n"), (b"*-1\r\n", b"*2\r\n$-1\r\n$-1\r\n")}
 
 
@@ -120,19 +121,6 @@ def test_a_long_job_outlasts_a_cut(alone, wired):
         wire.budgets["down"] = 1000
         assert connection.ask(b"LPOP", b"jobs") == b"$%d\r\n%b\r\n" % (len(job), job)
         assert not wire.budgets and connection.ask(b"LLEN", b"jobs") == b":1\r\n"
-
-
-def test_a_session_that_is_gone_leaves_a_write_in_doubt_and_never_doubles_it(alone, wired):
-    wire, port = wired
-    with Connection(port) as connection, Connection(alone.ports[1]) as monitor, Connection(alone.ports[1]) as direct:
-        connection.ask(b"DEL", b"gone")
-        monitor.ask(b"MONITOR")
-        connection.send(request(b"BLPOP", b"gone", b"20"))
-        session = next(line for line in iter(monitor.reply, None) if b"BLPOP" in line).split(b'"')[3]
-        assert direct.ask(b"FPL.SESSION", b"CLOSE", session) == b":1\r\n"
-        direct.ask(b"CLIENT", b"KILL", b"TYPE", b"normal")
-        assert connection.reply().startswith(b"-UNKNOWN ")
-        assert connection.ask(b"RPUSH", b"gone", b"x") == b":1\r\n"
 
 
 def next_shown(monitor, word):
@@ -146,23 +134,26 @@ def test_after_a_cut_a_wait_has_only_the_rest_of_its_time(alone, proxy):
         monitor.ask(b"MONITOR")
         connection.send(request(b"BLPOP", b"rest", b"100"))
         address, first = next_shown(monitor, b"BLPOP")
-        alone.client(1).brpop("none", 0.02)
+        alone.client(1).brpop("none", 0.8)
         alone.client(1).client_kill(address.decode())
         assert float(next_shown(monitor, b"BLPOP")[1][-1]) < float(first[-1]) - 0.01
 
 
-def test_no_user_gets_a_session_of_another(alone, proxy):
-    """Whoever knows a session's id can ask for its last reply."""
-    sessions = set()
-    with Connection(alone.ports[1]) as monitor:
+def test_no_tool_shows_the_id_of_a_connection(alone, wired):
+    """Whoever knows it can ask for the connection's last replies."""
+    (wire, port), direct = wired, alone.client(1)
+    direct.config_set("slowlog-log-slower-than", 0)
+    with Connection(alone.ports[1]) as monitor, Connection(port) as connection:
         monitor.ask(b"MONITOR")
-        for user in b"one", b"two":
-            alone.client(1).execute_command("ACL", "SETUSER", user, "on", ">x", "~*", "&*", "+@all")
-            with Connection(proxy.port) as connection:
-                connection.ask(b"AUTH", user, b"x")
-                connection.ask(b"GETSET", b"secret", user)
-            sessions.add(next_shown(monitor, b"GETSET")[1][1])
-    assert len(sessions) == 2
+        connection.ask(b"PING")
+        wire.budgets["down"] = 0
+        assert connection.ask(b"SET", b"shown", b"1") == b"+OK\r\n" and not wire.budgets
+        connection.ask(b"ECHO", b"end")
+        shown = b"".join(takewhile(lambda line: b"ECHO" not in line, iter(monitor.reply, None)))
+    shown += b"".join(entry["command"] for entry in direct.slowlog_get(128))
+    direct.config_set("slowlog-log-slower-than", 10_000)
+    assert b"shown" in shown and b"STEP" not in shown
+    assert {*re.findall(rb"(BIND|SETTLE)\W+(\w*)", shown)} == {(b"BIND", b"redacted"), (b"SETTLE", b"redacted")}
 
 
 @pytest.mark.parametrize("rule", ["-fpl.multiop", "-multi", "-exec", "-@transaction", "-incr", "-fpl.session"])
@@ -229,7 +220,7 @@ def test_a_request_that_is_too_large_harms_neither_its_connection_nor_its_transa
         assert connection.ask(b"SET", b"large", bytes(9 << 20)).startswith(b"-ERR request too large")
         assert connection.ask(b"EXEC").startswith(b"-EXECABORT")
         assert connection.ask(b"EXISTS", b"small") == b":0\r\n"
-        assert connection.ask(b"CLUSTER", b"NODES").startswith(b"-ERR the proxy is one plain Redis")
+        assert connection.ask(b"FPL.PROXY", b"STEP", b"9", b"9").startswith(b"-ERR the proxy is one plain Redis")
 
 
 def test_a_pipeline_far_above_the_memory_passes_and_a_client_that_never_reads_is_closed(proxy):
@@ -242,12 +233,12 @@ def test_a_pipeline_far_above_the_memory_passes_and_a_client_that_never_reads_is
         assert {other.reply() for _ in range(1000)} == {b"+OK\r\n"}
 
 
-def test_short_connections_share_sessions(alone, proxy):
+def test_short_connections_leave_nothing_open(alone, proxy):
     before = alone.info(1)["sessions"]
     for _ in range(30):
         with Connection(proxy.port) as connection:
             connection.ask(b"SET", b"short", b"1")
-    assert alone.info(1)["sessions"] <= before + 1
+    assert alone.info(1)["sessions"] <= before
     wait_until(lambda: alone.info(1)["connected_clients"] < 5, "the end of their connections")
 
 
@@ -279,7 +270,7 @@ def test_a_master_without_room_for_the_next_connection_doubles_no_write(alone, w
 
 def test_no_cache_stays_stale(alone, wired):
     wire, port = wired
-    alone.client(1).execute_command("ACL", "SETUSER", "fresh", "on", ">x", "~*", "+@all")  # it has no session yet
+    alone.client(1).execute_command("ACL", "SETUSER", "fresh", "on", ">x", "~*", "+@all")
     with Connection(port) as connection:
         for words in words_of("HELLO 3 AUTH fresh x; CLIENT TRACKING ON OPTIN; CLIENT CACHING YES; MULTI; GET c; EXEC"):
             connection.ask(*words)
@@ -290,10 +281,3 @@ def test_no_cache_stays_stale(alone, wired):
         while connection.reply() != b"$1\r\n1\r\n":
             pass
         assert [connection.reply(), connection.ask(b"PING")] == [b"+OK\r\n", b">2\r\n$10\r\ninvalidate\r\n_\r\n"]
-
-
-def test_clients_that_leave_within_a_transaction_leave_their_sessions(alone, proxy):
-    before = alone.info(1)["sessions"]
-    for _ in range(20):
-        assert everything(proxy.port, b"MULTI\r\n") == b"+OK\r\n"
-    assert alone.info(1)["sessions"] <= before + 1

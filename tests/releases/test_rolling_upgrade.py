@@ -14,6 +14,7 @@ from typing import Any
 
 import pytest
 from tests.kit.programs import assert_one_line, command, run
+from tests.kit.proxies import Connection, proxy_to
 from tests.kit.releases import release_env
 from tests.releases.checked_load import SESSION, Load
 from tests.releases.recorded import RELEASED_LEVELS
@@ -371,3 +372,25 @@ def the_old_version_is_refused(cell: MixedCell, tmp_path: Path) -> None:
     backup(cell, tmp_path / "after")
     assert_one_line(cell.run_old("restore", tmp_path / "after", "--data", tmp_path / "refused"), 1, "format version")
     assert not list((tmp_path / "refused").glob("r*/*"))
+
+
+def test_the_proxies_of_both_versions_serve_through_the_upgrade(cell: MixedCell) -> None:
+    with proxy_to(cell.addresses(), env=cell.old_env) as old, proxy_to(cell.addresses()) as new:
+        with Connection(old.port) as before, Connection(new.port) as after, Connection(new.port) as subscriber:
+            numbers = count(1)
+
+            def write() -> None:
+                for connection in before, after:
+                    assert connection.ask(b"INCR", b"proxied") == b":%d\r\n" % next(numbers)
+
+            write()
+            for _ in cell.ids:
+                cell.upgrade_next()
+                write()
+            subscriber.ask(b"SUBSCRIBE", b"c")
+            assert cell.upgrade("finish")
+            cell.until(lambda: b"cluster support disabled" in after.ask(b"CLUSTER", b"INFO"), "a bound connection")
+            cell.pause(master := cell.master())
+            write()
+            cell.resume(master)
+            assert after.ask(b"PUBLISH", b"c", b"news")[:1] == b":" and b"news" in subscriber.reply()

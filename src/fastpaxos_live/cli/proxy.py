@@ -50,9 +50,11 @@ def proxy(
     insecure: Annotated[
         bool, typer.Option("--insecure", help="Serve other machines without TLS, a password or a certificate.")
     ] = False,
-    wait: Annotated[float, seconds_option("Requests wait this long for a master.", 1)] = Options().wait_s,
+    wait: Annotated[
+        float | None, seconds_option("Requests wait this long for a master. Default: 30, but 4 for a sent write.", 1)
+    ] = None,
     memory: Annotated[
-        str, typer.Option(metavar="SIZE", help="For requests and replies; above it, the largest client is closed.")
+        str, typer.Option(metavar="SIZE", help="For requests and replies; near it, the proxy reads more slowly.")
     ] = "256MiB",
     metrics: Annotated[
         str | None, typer.Option(metavar="HOST:PORT", help="Serve metrics for Prometheus at this address.")
@@ -69,7 +71,8 @@ def proxy(
     if tls_key is not None and tls_cert is None:
         raise InputError("--tls-key needs --tls-cert")
     login, tls = Login.of_environment(), None if tls_cert is None else DoorTls(tls_cert, tls_key)
-    addresses, options = login.addresses(address), Options(wait, parse_size(memory))
+    addresses, options = login.addresses(address), Options(memory_bytes=parse_size(memory))
+    options = options if wait is None else options._replace(wait_s=wait, outcome_s=wait)
     door = None if port is None and socket is not None else Address(bind.strip("[]"), port or PORT)
     listens = parse_metrics(metrics)
     if options.memory_bytes < MEMORY_MIN:

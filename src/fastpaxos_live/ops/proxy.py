@@ -35,6 +35,7 @@ NAMES_MAX = 256  # of replicas, whose IP addresses are kept
 STOP_S = 10.0  # for the requests that have come
 TELL_S = 5.0  # without a master, between two lines about the reasons
 _LOOK_S = 0.05
+_FINISH = "upgrade it, and run `fastpaxos-live upgrade finish`"
 
 
 class DoorTls:
@@ -150,9 +151,9 @@ class ProxyServer:
             if master.silent_s() > TELL_S and self._loop.time() > told_at + TELL_S:
                 told_at, problems = self._loop.time(), (f"{at}: {why}" for at, why in master.problems.items())
                 self._log.warning("no master", seconds=round(master.silent_s()), problems="; ".join(problems))
-            if not master.is_standalone and not has_warned:
+            if master.is_there.is_set and not master.term()[0] and not has_warned:
                 has_warned = True
-                self._log.warning("INFO and HELLO show a cluster to clients", hint='set [cell] redirect = "standalone"')
+                self._log.warning("the cell is below level 9, so a failover leaves writes in doubt", hint=_FINISH)
             with suppress(TimeoutError):
                 await asyncio.wait_for(stop.wait(), _LOOK_S if master.address is None else min(1, notifier.ping_s))
 
@@ -248,9 +249,8 @@ class ProxyServer:
         yield GaugeMetricFamily(name("master_silent_seconds"), "Since a master answered.", proxy.master.silent_s())
         yield CounterMetricFamily(name("requests"), "Requests that were answered.", proxy.relay.requests)
         yield CounterMetricFamily(name("moves"), "Changes of the master.", proxy.master.moves)
-        yield CounterMetricFamily(name("sessions"), "Sessions that were opened.", counts["sessions"])
         yield CounterMetricFamily(name("closed_clients"), "Clients that the proxy had to close.", counts["closed"])
-        settled = CounterMetricFamily(name("settled"), "Interrupted writes, by their outcome.", labels=["outcome"])
+        settled = CounterMetricFamily(name("settled"), "Interrupted steps with writes.", labels=["outcome"])
         for outcome in "done", "not_done", "unknown":
             settled.add_metric([outcome], counts[outcome])
         yield settled

@@ -4,9 +4,13 @@ cdef class Relay:
     cdef public list touched         # the ports that have output, or whose state has changed
     cdef public bint is_in_turn      # the driver will look at `touched` by itself
     cdef public bint has_called      # Python code has run, which may have scheduled more
-    cdef public object on_touch, on_full
-    cdef public size_t bytes, bytes_max
-    cdef public unsigned long long requests, ticks
+    cdef public object on_touch
+    cdef readonly size_t bytes, bytes_max
+    cdef readonly unsigned long long requests, ticks
+    cdef public unsigned long long since
+    cdef readonly dict starving
+    cdef readonly object favoured
+    cdef list active                 # the links that may have buffers
     cdef size_t value_bytes_max
 
 
@@ -23,4 +27,4 @@ cdef class Port:
     cdef int received(self, const char *data, size_t size) except -1
     cdef size_t unsent(self, const char **data) noexcept
     cdef int sent(self, size_t size) except -1
-    cpdef bint wants_input(self) noexcept
+    cpdef size_t room(self) except? 0

@@ -1,4 +1,4 @@
-"""The proxy's work for each usual request and reply: buffers, steps, groups, and the ends of replies."""
+"""The proxy's work for each usual request and reply: buffers, steps, and the ends of replies."""
 
 from collections.abc import Callable
 from typing import Any
@@ -7,18 +7,21 @@ def elements(value: bytes) -> list[bytes]:
     """Return the values in an array, still encoded."""
 
 class Relay:
-    """What all connections share."""
+    """What all connections share; memory.pxi has the rules of their memory."""
 
     touched: list[End]  # those with output or a new state. The driver empties the list, and resets `is_touched`
     is_in_turn: bool  # it will do so by itself, without `on_touch`
-    bytes: int  # that all links buffer
+    bytes: int  # that all links have allocated
     bytes_max: int
     requests: int  # that were answered
-    ticks: int  # the time, in any unit, for `Session.used_at`
+    ticks: int  # calls of `tick`
+    since: int  # an instance that the master has applied
+    starving: dict[Link, None]
+    favoured: Link | None
 
-    def __init__(
-        self, bytes_max: int, value_bytes_max: int, on_touch: Callable[[], object], on_full: Callable[[], None]
-    ) -> None: ...
+    def __init__(self, bytes_max: int, value_bytes_max: int, on_touch: Callable[[], object]) -> None: ...
+    def tick(self) -> None:
+        """Free the buffers of idle links, and let starving ones take turns."""
 
 class End:
     """The buffers of one connection."""
@@ -33,7 +36,9 @@ class End:
 
     def __init__(self, relay: Relay, on_change: Callable[[], None] | None = None) -> None: ...
     def connected(self) -> None: ...
-    def wants_input(self) -> bool: ...
+    def room(self) -> int:
+        """Return how many bytes the driver may read now."""
+
     def feed(self, data: bytes) -> None: ...
     def drain(self, most: int = ...) -> bytes: ...
     def ended(self) -> None:
@@ -50,74 +55,97 @@ class End:
     def abort(self) -> None:
         """Close it now."""
 
-class Session:
-    """A session of the cell."""
-
-    id: bytes
-    number: int  # of its last request
-    used_at: int
-
-    def __init__(self, id: bytes) -> None: ...
-
 class Link:
-    """A client, and its connection to the master. A subclass does what is rare."""
+    """A client, and its connection to the master."""
 
     relay: Relay
     client: End
     server: End | None
-    pool: list[Session]  # the idle sessions of its user
-    step: int  # how many of the first requests are in flight
-    is_writing: bool  # they are one request of `session`; else they are reads
-    session: Session | None
-    position: bytes  # of the last parcel of pushes
-    answered: int  # requests so far
     buffered: int  # bytes
-    kept_bytes: int  # that Python keeps for it, which count, too
-    singles: int  # so many of the first requests join no group
-    may_group: bool
-    is_slow: bool  # each request needs Python
+    answered: int  # requests so far
+    position: bytes  # of the last parcel of pushes
+    muted: int  # so many of the next replies are dropped
+    is_bound: bool  # so the steps that write have a head
+    must_bind: bool  # before its next step outside of a transaction
     is_eager: bool  # it needs a connection even without a request
-    is_watching: bool  # so a transaction joins no group
-    is_muted: bool  # replies are dropped
+    is_anonymous: bool  # it has no login, so the master may end it with a protocol error
+    is_stranger: bool  # it is also on another machine, so it may buffer little
     is_raw: bool  # all bytes pass in both directions
-    takes_pushes: bool  # a push that is no parcel counts as a reply
+    takes_pushes: bool  # a push of Redis counts as a reply
     drops_parcels: bool
+    # Its step.
+    step: int  # how many of the first requests are in flight
+    done: int  # how many have had their replies
+    number: int  # of the last one that writes
+    since: int  # an instance up to which it has done nothing
+    sent_at: int  # in ticks
+    is_writing: bool
+    is_cut: bool  # its other requests have not begun
+    is_waiting: bool  # the master has said that it blocks
+    ids: bytes  # for which its `$` stand then
+    is_within_reply: bool  # the client has got a part of one
+    # Its transaction, as the replies have shown it.
+    is_watching: bool
+    is_queueing: bool
+    is_aborted: bool
+    queued: int  # requests
+    has_state: bool  # one of these has the kind STATE
+    has_once: bool  # or ONCE
 
-    def __init__(self, relay: Relay) -> None: ...
+    def __init__(self, relay: Relay, on_hold: Callable[[], None]) -> None:
+        """`on_hold` is called when Python must go on, and then for each event until `release`."""
+
     def hold(self) -> None:
-        """Go on in Python. The link calls this again for each event, until `release`."""
+        """Call `on_hold` now."""
 
-    def release(self) -> None: ...
+    def release(self) -> None:
+        """Go on without Python, when `on_hold` returns."""
+
     def attach(self, server: End | None) -> None:
         """Replace the connection to the master."""
+
+    def pass_through(self) -> bool:
+        """Do the work of a raw link; return whether it can go on."""
 
     def take_reply(self) -> bytes | None:
         """Pass on the pushes that have come, and return the next whole reply."""
 
-    def finish(self, reply: bytes) -> None:
-        """Take the outcome of the step's session, or of its first read. A group's error is that of each request."""
-
-    def abandon(self) -> None:
-        """Let the requests of the step count as not sent."""
-
-    def kind(self, index: int = 0) -> int | None:
-        """Return the kind of a request that has no reply yet, as in kinds.py."""
-
-    def is_congested(self) -> bool: ...
-    def groups(self) -> bool:
-        """Return whether the first request begins a group."""
-
-    def peek(self, most: int = 1) -> list[list[bytes]]:
-        """Return the words of the first requests."""
+    def peek_reply(self) -> bytes:
+        """Return the first byte of that, if it has come."""
 
     def answer(self, reply: bytes) -> None:
-        """Reply to the first request, outside of a step."""
+        """Reply to the first request."""
+
+    def abandon(self) -> None:
+        """Let the other requests of the step count as not sent."""
+
+    def kind(self) -> int | None:
+        """Return the kind of the first request, as in kinds.py."""
+
+    def all_kinds(self) -> bytes:
+        """Return those of all that are parsed."""
+
+    def words(self) -> list[bytes]:
+        """Return the words of the first request."""
+
+    def replace(self, request: bytes, kind: int) -> None:
+        """Replace the first request."""
+
+    def send_queue(self) -> None:
+        """Send the queued requests of the transaction again."""
+
+    def is_congested(self) -> bool: ...
+    def is_stuck(self, ticks: int) -> bool:
+        """Return whether it holds much memory, and has waited for its client for that long."""
+
+    def is_excessive(self) -> bool:
+        """Return whether it needs more memory than one client may have."""
 
     def syntax_error(self) -> bytes | None:
         """Return the message for a request of the kind BROKEN; None: it is no Redis client."""
 
     def drop_requests(self) -> None:
-        """Forget all requests, and close the connection to the master."""
+        """Forget all requests, and take no more."""
 
     def part(self) -> None:
         """End the link, whose client is closed."""

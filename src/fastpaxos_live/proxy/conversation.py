@@ -1,400 +1,688 @@
-"""The requests that the relay leaves to Python: those about the connection, transactions, waits and subscriptions."""
+"""One client of the proxy, as a state machine (docs/internals/proxy.md).
 
+| phase     | it waits for                                    | then                                           |
+|-----------|-------------------------------------------------|------------------------------------------------|
+| APART     | a reason to connect, and a master               | JOINING                                        |
+| JOINING   | the reply to the client's login                 | SETTLING if a step is open, else RESTORING     |
+| SETTLING  | the outcome of that step                        | RESTORING                                      |
+| RESTORING | the replies to BIND, and to the client's state  | SERVING                                        |
+| SERVING   | what the relay can't do by itself               | ASKING or OPENING, for the kind OWN            |
+| ASKING    | the replies to what was sent in its place       | SERVING                                        |
+| OPENING   | the first byte of the reply to MONITOR or SYNC  | RAW, or SERVING after an error                 |
+| RAW       | the end of either connection                    | the client is closed                           |
+
+A broken connection leads to APART. A client that is closed is GONE as soon as it has no open step.
+"""
+
+from collections import Counter, deque
 from collections.abc import Callable
 from dataclasses import dataclass, field
-from itertools import takewhile
-from math import ceil
+from enum import Enum, auto
+from functools import partial
+from math import ceil, inf
+from typing import NamedTuple
 
-from ..codec.reply import OK, null_array
-from ..host.runtime import Task
-from ..request_kinds import Wait, is_unblocked, wait_of
-from ..spec.errors import ERR_PROXY_TOO_LARGE
-from ..spec.rights import STRANGER_ARGUMENTS_MAX, STRANGER_BULK_BYTES_MAX, STRANGER_US
+from ..codec.reply import OK
+from ..host.runtime import Runtime, Task, sleep
+from ..request_kinds import wait_of
+from ..spec import phrases
+from ..spec.errors import ERR_PROXY_TOO_LARGE, ERR_REPLY_LOST
+from ..spec.rights import STRANGER_US
 from . import kinds
-from ._relay import End, Session, elements
-from .kinds import Words, is_about_data, is_transient, kind_of, text_of
-from .moving import RESUME, UNKNOWN, Gone, Moving, Outage, Shared
-from .state import SUBSCRIBING, UNSUBSCRIBING, State
+from ._relay import Link, Relay, elements
+from .kinds import Words, encode, is_transient, text_of
+from .master import Dial, Master
+from .state import State
 
-QUEUED_MAX = 1024  # requests of a transaction that are sent together
-BLOCK_S = 300.0  # a longer wait is split, so that its session can't expire meanwhile
-STRANGER_BYTES_MAX = STRANGER_ARGUMENTS_MAX * (STRANGER_BULK_BYTES_MAX + 16)  # of its longest request
+TICK_S = 0.25
+LATE_S = 1.0  # for a connection, after which a client's FIN is no longer taken for the mere end of its requests
+FAILOVER_S = 0.6  # without a connection, or twice that without a word of the master, after which it is an outage
+PAUSE_S, PAUSE_S_MAX = 0.002, 0.1  # before the second attempt, and before later ones
+UNSURE_S = 2.0  # without a word from the master, after which the caches of clients are emptied
+MOVED = "the proxy has moved"  # as `End.reason`
+FOREVER = 1 << 63  # replies, under CLIENT REPLY OFF
 
-QUEUED = b"+QUEUED\r\n"
-ERR_ABORTED = b"-EXECABORT Transaction discarded because of previous errors.\r\n"
+UNKNOWN = f"-UNKNOWN the proxy has lost the master, it is not known {phrases.IN_DOUBT}\r\n".encode()
+NOT_SENT = f"-TRYAGAIN the proxy has lost the master, {phrases.NOTHING_DONE}\r\n".encode()
+GIVEN_UP = f"-TRYAGAIN the client hung up during an outage, {phrases.NOTHING_DONE}\r\n".encode()
+TOO_MANY_BREAKS = f"-TRYAGAIN the master was lost again and again under this, {phrases.NOTHING_DONE}\r\n".encode()
+NO_MASTER = b"-CLUSTERDOWN The cell has no master\r\n"
 ERR_ONE_REDIS = b"-ERR the proxy is one plain Redis: connect without the mode for clusters or Sentinels\r\n"
-_REFUSED = b"cluster", b"sentinel", b"readonly", b"readwrite", b"asking", b"fpl.proxy"
-_HARMLESS = b"-ERR MULTI calls can not be nested\r\n", b"-ERR WATCH inside MULTI is not allowed\r\n"  # they abort none
-_ERR_STRANGER = b"-ERR Protocol error: unauthenticated %b length\r\n"
-_TOO_LONG = "its request is too long before a login"
-_HTTP = b"post", b"host:"
-_NULLS = null_array(2), null_array(3), b"$-1\r\n"
+ERR_FULL = f"-ERR {phrases.CLIENTS_FULL}\r\n".encode()
+ERR_STRANGER = b"-ERR Protocol error: unauthenticated"
+INVALIDATE_ALL = b">2\r\n$10\r\ninvalidate\r\n_\r\n"
+QUEUED = b"+QUEUED\r\n"
+RESUME = [b"FPL.PROXY", b"RESUME"]
+_WRITING = frozenset({kinds.WRITE, kinds.EXEC, kinds.POP, kinds.ONCE})
+
+
+class Options(NamedTuple):
+    """The limits of a proxy."""
+
+    wait_s: float = 30.0  # for a master
+    outcome_s: float = 4.0  # for that of a write that was sent, in an outage: many clients repeat one after 5 s
+    memory_bytes: int = 256 << 20  # of all buffers
+    breaks_max: int = 3  # of connections under one request, which may be their cause
 
 
 @dataclass(slots=True)
-class Transaction:
-    """What has come since MULTI."""
+class Shared:
+    """What all clients of a proxy share."""
 
-    server: End | None = None  # the connection that has all of it
-    session: Session | None = None  # none can be opened after MULTI
-    queue: list[Words] = field(default_factory=list)
-    error: bytes = b""  # the reply to EXEC, if it must fail
-
-
-def _name_in(words: Words) -> bytes:
-    is_exec = len(words) == 4 and words[0].lower() == b"fpl.session" and words[3].lower() == b"exec"
-    return b"exec" if is_exec else words[0].lower() if words else b""
-
-
-def _is_queued(words: Words) -> bool:
-    name = _name_in(words)
-    return name not in (b"", b"exec", b"reset", b"quit", *_HTTP) and (name != b"discard" or len(words) > 1)
+    runtime: Runtime
+    relay: Relay
+    master: Master
+    options: Options
+    clients: dict[Link, Conversation] = field(default_factory=dict)
+    troubled: dict[Conversation, None] = field(default_factory=dict)  # those that need a connection, and lack it
+    strangers: dict[Conversation, None] = field(default_factory=dict)  # on other machines, without a login
+    counts: Counter[str] = field(default_factory=Counter)
+    is_stopping: bool = False  # so the end of a client's input is not its own word
 
 
-class Conversation(Moving):
-    """One client."""
+class Phase(Enum):
+    """The states of a client."""
 
-    def __init__(self, shared: Shared, on_end: Callable[[Conversation], None]) -> None:
-        super().__init__(shared)
-        self._on_end = on_end
-        self._is_served = False  # a task runs
-        self._transaction: Transaction | None = None
-        self._watched_at: End | None = None  # the connection that watches its keys
-        self._parcels_at: End | None = None  # the connection that has been asked for parcels
-        self._is_off = self._skips = False  # by CLIENT REPLY
+    APART = auto()
+    JOINING = auto()
+    SETTLING = auto()
+    RESTORING = auto()
+    SERVING = auto()
+    ASKING = auto()
+    OPENING = auto()
+    RAW = auto()
+    GONE = auto()
+
+
+class _Broken(Exception):
+    """The connection to the master is of no more use."""
+
+
+class _Closed(Exception):
+    """The client is closed. The argument says why, if the proxy has decided that."""
+
+
+@dataclass(slots=True)
+class _Trouble:
+    """The time from the need of a connection until it serves."""
+
+    began: float
+    attempts: int = 0
+    is_move: bool = False  # requests have been interrupted, or have waited for a master
+    open: Words | None = None  # the SETTLE of a step that may have written
+    ids: bytes | None = None  # if a blocking request was interrupted: those for its `$`
+    pause: Task | None = None  # before the next attempt
+
+
+class _Stage(NamedTuple):
+    """Requests of the proxy's own, and what takes their replies. It returns whether it has had the last one."""
+
+    send: Callable[[], None]
+    take: Callable[[bytes], bool]
+
+
+class Conversation:
+    """A client. Each phase has a method, which returns the next phase, or None to wait."""
+
+    def __init__(self, shared: Shared, dial: Dial, is_remote: bool) -> None:
+        """`is_remote`: the client is on another machine, which the cell can't see."""
+        self._shared, self._dial, self._is_remote = shared, dial, is_remote
+        self.link, self.phase, self._state = Link(shared.relay, self._react), Phase.APART, State()
+        self._trouble: _Trouble | None = None
+        self._stages: deque[_Stage] = deque()  # of JOINING, RESTORING and ASKING; the first one is under way
+        self._bound_as: Words = []  # the id and the term of the present connection
+        self._has_parcels = False  # the present connection
+        self._has_served = False
+        self._unconfirmed = 0  # of the names in a request whose first confirmation the client has got
+        self._queued: list[tuple[int, Words]] = []  # the requests of the kind STATE in its transaction
+        self._breaks = 0, 0  # `Link.answered` at the last break, and their number since it is that
         self._stranger_s = STRANGER_US / 1e6  # left for its login
+        self._follow_state()
 
-    def is_stranger(self) -> bool:
-        """Return whether it is on another machine, and has no login."""
-        return self.is_remote and not self.state.has_login()
+    def _react(self) -> None:
+        phase: Phase | None = self.phase
+        while phase is not None:
+            self.phase = phase
+            try:
+                phase = self._go_on()
+            except _Closed as closed:
+                phase = self._close(*closed.args)
+            except Exception:  # one client's fault must not end the others
+                self._shared.runtime.log.exception("internal error")
+                self.link.client.abort()
+                phase = self._part()
 
-    def limit_stranger(self, passed_s: float) -> None:
-        """Close a stranger whose time is up, or whose buffers no login can explain.
+    def _go_on(self) -> Phase | None:
+        link = self.link
+        is_open = link.step and link.is_writing if self._trouble is None else self._trouble.open
+        if self.phase is Phase.GONE:
+            return None
+        if link.client.is_closed and not is_open:
+            return self._part()
+        try:
+            match self.phase:
+                case Phase.APART:
+                    return self._apart()
+                case Phase.JOINING:
+                    return self._joining()
+                case Phase.SETTLING:
+                    return self._settling()
+                case Phase.RESTORING:
+                    return self._restoring()
+                case Phase.SERVING:
+                    return self._serving()
+                case Phase.ASKING:
+                    return Phase.SERVING if self._run_stages() else self._wait()
+                case Phase.OPENING:
+                    return self._opening()
+                case _:
+                    return self._raw()
+        except _Broken:
+            return self._broken()
 
-        The relay shows only whole requests. Those behind one that waits have no limit yet, since it may be the login.
-        """
-        if self._stranger_s <= 0:
-            return self.end("it has not logged in", at_once=True)
-        self._stranger_s -= passed_s
-        if self.is_over or self.buffered <= STRANGER_BYTES_MAX:
-            return
-        if self.is_congested():
-            self.end("it has not logged in, and does not read", at_once=True)
-        elif self.kind() is None:
-            self.client.write(_ERR_STRANGER % b"bulk")
-            self.end(_TOO_LONG)
+    # --- the end
+    def end(self, reason: str = "") -> None:
+        """Close the client at once."""
+        self._count_closed(reason)
+        self.link.client.abort()
 
-    def hold(self) -> None:
-        self.changed.set()
-        if self.is_over and self.client.is_closed:
-            self.part()
-            self._on_end(self)
-        elif not self._is_served and not self.is_over:
-            self._is_served = True
-            Task(self.shared.runtime, self._serve)
+    def close(self) -> None:
+        """Close both connections, without a care for an open step."""
+        self.end()
+        self.phase = self._part()
 
-    def end(self, reason: str = "", *, at_once: bool = False) -> None:
-        """Close the client, after its replies unless `at_once`."""
-        if reason:
-            counts = self.shared.counts
+    def _count_closed(self, reason: str) -> None:
+        if reason and not self.link.client.is_closed:
+            counts = self._shared.counts
             counts["closed"] += 1
             if counts["closed"].bit_count() == 1:  # ever more seldom
-                self.shared.runtime.log.warning("closed a client", reason=reason, so_far=counts["closed"])
-        self.is_over = True
-        self._leave(is_open=False)
-        self.drop_requests()
-        (self.client.abort if at_once else self.client.close)()
-        self.hold()
+                self._shared.runtime.log.warning("closed a client", reason=reason, so_far=counts["closed"])
 
-    async def _serve(self) -> None:
-        try:
-            while await self._step():
-                self._follow_state()
-        except Gone as gone:
-            self.end(*gone.args)
-        except Exception:  # one client's fault must not end the others
-            self.shared.runtime.log.exception("internal error")
-            self.end(at_once=True)
+    def _close(self, reason: str = "") -> Phase:
+        # The replies so far still leave. An open step is settled all the same, so that it can't take effect later.
+        self._count_closed(reason)
+        self.phase, self._stages, self._unconfirmed = Phase.APART, deque(), 0
+        self.link.is_raw = self.link.is_eager = False
+        self.link.drop_requests()
+        self.link.attach(None)
+        self.link.client.close()
+        return Phase.APART
+
+    def _part(self) -> Phase:
+        if self._shared.clients.pop(self.link, None) is not None:
+            self._calm()
+            self._shared.strangers.pop(self, None)
+            self.link.part()
+        return Phase.GONE
+
+    def _refuse(self, error: bytes, reason: str) -> None:
+        # Answers all requests that have come. Later ones must not run as if a change of the state had never been sent.
+        link = self.link
+        is_harmless = not (link.is_queueing or link.is_eager or link.muted or link.client.has_ended)
+        while found := link.all_kinds():
+            is_harmless &= max(found) <= kinds.ONCE
+            for _ in found:
+                link.answer(error)
+        if not is_harmless:
+            raise _Closed(reason)
+
+    def _fail(self, reason: str) -> None:
+        # Ends a client whose step has an unknown outcome.
+        link = self.link
+        self._shared.counts["unknown"] += 1
+        if not link.is_within_reply:
+            for _ in range(link.step):
+                link.answer(UNKNOWN)
+            self._refuse(NOT_SENT, reason)
+        raise _Closed(reason)
+
+    # --- trouble
+    def _troubled(self) -> _Trouble:
+        if self._trouble is None:
+            self._trouble, self._shared.troubled[self] = _Trouble(self._shared.runtime.now()), None
+        return self._trouble
+
+    def _calm(self) -> None:
+        if self._trouble is not None and self._trouble.pause is not None:
+            self._trouble.pause.cancel()
+        self._trouble = None
+        self._shared.troubled.pop(self, None)
+
+    def _broken(self) -> Phase:
+        link, server, is_bound = self.link, self.link.server, self.link.is_bound
+        assert server is not None
+        was_working = self.phase in (Phase.ASKING, Phase.OPENING) or self.phase is Phase.SERVING and link.step > 0
+        if was_working and server.reason != MOVED and not link.is_waiting:
+            self._breaks = link.answered, 1 + self._breaks[1] * (self._breaks[0] == link.answered)
+        link.attach(None)
+        self._has_parcels, phase, self.phase = False, self.phase, Phase.APART
+        if was_working or phase is not Phase.SERVING:
+            self._troubled().attempts += 1
+            self._troubled().is_move |= self._has_served
+        if self._unconfirmed:
+            raise _Closed("the master was lost among the confirmations of its subscriptions")
+        if phase is Phase.SERVING and link.step:
+            self._interrupt(is_bound, server.is_finished)
+        if phase in (Phase.SERVING, Phase.ASKING):
+            self._invalidate()
+        return Phase.APART
+
+    def _interrupt(self, is_bound: bool, has_hung_up: bool) -> None:
+        link, trouble = self.link, self._troubled()
+        left = {*link.all_kinds()[: link.step]}
+        trouble.ids = link.ids * link.is_waiting if left & {kinds.WAIT, kinds.POP} else None
+        may_have_written = link.is_writing and (not link.done or bool(left & _WRITING))
+        is_marked = is_bound and kinds.ONCE not in left and not (link.has_once and kinds.EXEC in left)
+        if may_have_written and is_marked:
+            trouble.open = [b"FPL.PROXY", b"SETTLE", *self._bound_as, b"%d" % link.number, b"%d" % link.since]
+        if link.is_within_reply:
+            raise _Closed("the master was lost within a long reply, while --memory was short")
+        if has_hung_up and trouble.open is None:  # the master has found that it waits
+            raise _Closed
+        if may_have_written and not is_marked:
+            self._fail("the master was lost under a request that has no mark")
+        if trouble.open is None:
+            link.abandon()
+
+    def _check_time(self) -> None:
+        # Raises _Closed or _Broken, unless the client may go on waiting.
+        link, trouble, master, options = self.link, self._trouble, self._shared.master, self._shared.options
+        now, silent_s = self._shared.runtime.now(), master.silent_s()
+        is_over = max(silent_s, now - trouble.began if trouble else 0) > options.wait_s
+        age_s = (link.relay.ticks - link.sent_at) * TICK_S
+        if trouble is not None:  # a client that has waited for much longer has time for a failover, too
+            is_outage = age_s < options.outcome_s + 1 or now > trouble.began + FAILOVER_S
         else:
-            self._is_served = False
-            self.release()
+            is_excused = master.is_alone or now < master.excused_at + 2 * FAILOVER_S or link.is_congested()
+            is_outage = silent_s > 2 * FAILOVER_S and not is_excused
+        may_write = link.step and link.is_writing and link.kind() != kinds.POP
+        is_late = may_write and is_outage and age_s >= options.outcome_s
+        if trouble is None:
+            if link.server is not None and (is_over or is_late):
+                link.server.reason = MOVED
+                raise _Broken
+        elif link.step and (is_over or is_late):
+            self._fail("the outcome of its writes is not known in time")
+        elif is_over:
+            trouble.open, self.phase = None, Phase.APART
+            link.attach(None)
+            self._refuse(NO_MASTER, "the cell has no master")
+
+    def look(self) -> None:
+        """Look at the time, while the client is troubled or the master is silent."""
+        self.link.hold()
+        if self._shared.master.silent_s() > UNSURE_S and not self.link.is_congested():
+            self._invalidate()
+
+    def _invalidate(self) -> None:
+        # Empties the client's cache, if it has one: it may miss changes.
+        if self._state.is_tracked() and self._state.resp == 3 and not self.link.is_within_reply:
+            self.link.client.write(INVALIDATE_ALL)
+
+    def limit_stranger(self, passed_s: float) -> None:
+        """Close a stranger whose time is up, or whose buffers no login can explain."""
+        self._stranger_s -= passed_s
+        if self._stranger_s < 0:
+            self.end("it has not logged in")
+        elif self.link.is_excessive() and self.link.kind() is not None:
+            self.end("it has not logged in, and does not read")
+        elif self.link.is_excessive():
+            self.link.client.write(ERR_STRANGER + b" bulk length\r\n")
+            self._close("its request is too long before a login")
+
+    # --- the phases
+    def _apart(self) -> Phase | None:
+        link, master = self.link, self._shared.master
+        if self._trouble is None or self._trouble.open is None:
+            if link.kind() == kinds.BROKEN:
+                return self._take_own()
+            if link.kind() is None and (link.client.has_ended or not link.is_eager):
+                return self._rest()
+            if self._breaks[0] == link.answered and self._breaks[1] >= self._shared.options.breaks_max:
+                self._refuse(TOO_MANY_BREAKS, "the master was lost again and again under its request")
+                return Phase.APART
+            if self._has_served and self._state.is_redirected():
+                raise _Closed("its invalidations are redirected")
+        trouble, answered = self._troubled(), link.answered
+        self._check_time()
+        if link.answered != answered or trouble.open is None and link.kind() is None and not link.is_eager:
+            return Phase.APART
+        if trouble.pause is None and (trouble.attempts > 1 or not master.is_there.is_set):
+            trouble.is_move |= self._has_served
+            trouble.pause = Task(self._shared.runtime, partial(self._pause, trouble))
+        if trouble.pause is not None and not trouble.pause.ended.is_set or master.address is None:
+            return None
+        trouble.pause = None
+        link.attach(self._dial(master.address, None))
+        stages = [self._stage([[b"HELLO", b"FPL"]], self._guard)] * self._is_remote
+        return self._begin(Phase.JOINING, *stages, *[self._stage([self._state.login])] * bool(self._state.login))
+
+    def _rest(self) -> Phase | None:
+        self._calm()
+        if not self.link.client.has_ended:
+            self.link.release()
+            return None
+        self.link.client.close()
+        return Phase.APART if self.link.client.is_closed else None
+
+    async def _pause(self, trouble: _Trouble) -> None:
+        if trouble.attempts > 1:
+            await sleep(min(PAUSE_S * 2 ** min(trouble.attempts - 2, 10), PAUSE_S_MAX))
+        await self._shared.master.is_there.wait()
+        self._shared.runtime.call_later(0, self.link.hold)
+
+    def _joining(self) -> Phase | None:
+        try:
+            if not self._run_stages():
+                return self._wait()
+        except _Broken:
+            assert self.link.server is not None
+            if self._is_remote and "certificate required" in (self.link.server.reason or ""):
+                self._deny("the cell demands a certificate of each client")
+            raise
+        if (settle := self._troubled().open) is None:
+            return self._restore()
+        self._send(settle)
+        return Phase.SETTLING
+
+    def _wait(self) -> Phase | None:
+        self._check_time()
+        return Phase.APART if self.phase is Phase.APART else None
+
+    def _guard(self, first: bytes) -> bool:
+        # Takes the first reply on a connection without a login. Each is asked, since the cell's users may change.
+        if first[:1] != b"-":
+            self._deny("the cell has no password, so the proxy serves no other machine without --insecure")
+        return first.startswith(b"-NOAUTH") or self._expect(first)
+
+    def _deny(self, reason: str) -> None:
+        self._give_up_open()
+        self.link.client.write(f"-DENIED {reason}\r\n".encode())
+        raise _Closed(reason)
+
+    def _give_up_open(self) -> None:
+        if self._trouble is not None and self._trouble.open is not None:
+            self._trouble.open = None
+            if self.link.step:
+                self._fail("the outcome of its writes is not known")
+
+    def _settling(self) -> Phase | None:
+        link, trouble = self.link, self._troubled()
+        if (reply := self._next_reply()) is None:
+            return self._wait()
+        if is_transient(reply) or reply == ERR_FULL:
+            raise _Broken
+        if len(facts := elements(reply)) != 3 or not link.step:
+            self._give_up_open()
+            raise _Closed
+        trouble.open, end, first = None, int(text_of(facts[0])), int(text_of(facts[1]))
+        kept = elements(b"\n" + text_of(facts[2]))
+        self._shared.counts["done" if end > link.done else "not_done"] += 1
+        if end > link.done:
+            trouble.ids = None
+        while link.step and link.done < end:
+            if link.done < first and (link.is_queueing or (link.kind() or 0) > kinds.POP):
+                self._fail("a failover has lost replies that show the state of its connection")
+            self._pass(ERR_REPLY_LOST if link.done < first else kept[link.done - first])
+        link.abandon()
+        return self._restore()
+
+    def _restore(self) -> Phase:
+        link, state, trouble = self.link, self._state, self._troubled()
+        if link.client.has_ended:
+            if link.kind() is None or trouble.ids is not None:  # a request must not wait for a client that may be gone
+                raise _Closed
+            is_late = trouble.is_move or self._shared.runtime.now() > trouble.began + LATE_S
+            if is_late and not self._shared.is_stopping and _WRITING & {*link.all_kinds()}:
+                self._refuse(GIVEN_UP, "")  # it may have sent newer writes elsewhere
+        stages = self._binding(link.is_watching)
+        if link.is_watching and not stages:
+            raise _Closed("it watches keys, and the cell is below level 9")
+        stages += [self._stage([words]) for words in state.settings()]
+        if state.is_subscriber():
+            if not link.position:
+                raise _Closed("it has missed messages")
+            stages.append(self._stage([[*RESUME, link.position]]))
+            stages.append(self._stage([*state.subscriptions(), RESUME], self._resumed))
+        if link.is_queueing:  # by itself: after a refusal, its queue would be executed
+            stages.append(self._stage([[b"MULTI"]]))
+        if link.is_aborted:
+            stages.append(self._stage([[b""]], bool))
+        elif link.queued:  # a refusal makes EXEC fail
+            left = iter(range(link.queued - 1, -1, -1))
+            stages.append(_Stage(link.send_queue, lambda reply: not next(left)))
+        return self._begin(Phase.RESTORING, *stages)
+
+    def _binding(self, is_watched: bool) -> list[_Stage]:
+        term, self.link.relay.since = self._shared.master.term()
+        if not term:
+            return []
+        self._bound_as = [b"".join(self._shared.runtime.random_id().to_bytes(8) for _ in range(2)), term]
+
+        def take(reply: bytes) -> bool:
+            if reply != OK and reply != ERR_FULL:
+                raise _Broken
+            self.link.is_bound = self._expect(reply)
+            return True
+
+        return [self._stage([[b"FPL.PROXY", b"BIND", *self._bound_as, *[b"WATCHED"] * is_watched]], take)]
+
+    def _resumed(self, reply: bytes) -> bool:
+        self._has_parcels = reply[:1] in b"+-" and self._expect(reply)
+        return self._has_parcels
+
+    def _restoring(self) -> Phase | None:
+        self.link.takes_pushes = self._state.is_subscriber()
+        if not self._run_stages():
+            return self._wait()
+        link, trouble = self.link, self._troubled()
+        link.takes_pushes, link.must_bind = False, not link.is_bound and bool(self._shared.master.term()[0])
+        if trouble.ids is not None:
+            self._shorten_wait(trouble.ids)
+        if self._has_served:
+            self._invalidate()
+        self._has_served = True
+        self._calm()
+        return Phase.SERVING
+
+    def _shorten_wait(self, ids: bytes) -> None:
+        link, words = self.link, self.link.words()
+        if not words or (wait := wait_of(words)) is None:
+            return
+        if wait.seconds < inf:
+            ms = max(1, ceil(1000 * (wait.seconds - max(link.relay.ticks - link.sent_at - 1, 0) * TICK_S)))
+            words[wait.at] = b"%d" % ms if wait.per_second > 1 else b"%.3f" % (ms / 1000)
+        if ids:  # a later request would skip the entries that have come meanwhile
+            words[-len(ids.split()) :] = ids.split()
+        link.replace(encode(*words), link.kind() or kinds.WAIT)
+
+    def _serving(self) -> Phase | None:
+        link, server = self.link, self.link.server
+        assert server is not None
+        if (reply := link.take_reply()) is not None:
+            if not link.step:  # the last words of a replica
+                raise _Broken
+            self._pass(reply)
+            link.release()
+            return None
+        if server.is_finished and link.is_cut:  # its request would have to wait, and the client may be gone
+            raise _Closed
+        if server.has_ended or server.is_finished and not link.step:
+            raise _Broken
+        self._check_time()
+        if not link.step:
+            if link.kind() is None and link.client.has_ended:
+                raise _Closed
+            if link.must_bind and not link.is_queueing:
+                link.must_bind = False
+                self._troubled()
+                return self._begin(Phase.RESTORING, *self._binding(is_watched=False))
+            if (link.kind() or 0) >= kinds.OWN and not link.is_congested():
+                return self._take_own()
+        link.release()
+        return None
+
+    def _pass(self, reply: bytes) -> None:
+        # Gives the first request its reply, and learns what that proves.
+        link, state, kind = self.link, self._state, self.link.kind()
+        is_last = link.is_anonymous and not link.is_within_reply and reply.startswith(ERR_STRANGER)
+        done: list[Words] = []
+        if kind == kinds.EXEC and link.has_state and reply != QUEUED:
+            results, is_last = elements(reply), reply == ERR_REPLY_LOST
+            done = [words for at, words in self._queued if at < len(results) and results[at][:1] != b"-"]
+        elif kind == kinds.STATE and reply == QUEUED:
+            self._queued = [*self._queued * link.has_state, (link.queued, link.words())]
+        elif kind == kinds.STATE and reply[:1] != b"-":
+            done = [link.words()]
+        elif kind == kinds.RESET and reply[:1] != b"-":
+            self._state, self._has_parcels, link.muted = State(), False, 0
+        for words in done:
+            state.note(words)
+            is_last |= words[0].lower() == b"quit"
+            link.muted *= [*map(bytes.lower, words[:2])] != [b"client", b"reply"]
+        link.answer(reply)
+        self._follow_state()
+        if is_last:
+            raise _Closed
 
     def _follow_state(self) -> None:
-        state, is_bare = self.state, self.state.resp == 2
-        if self.is_settled:  # the present connection does not track the keys of that reply
-            self.is_settled = False
-            self.invalidate()
-        self.pool = self.shared.pools.setdefault(state.user, [])
-        self.is_eager = state.is_subscriber() or state.is_tracked()
-        self.drops_parcels = is_bare and not state.is_subscriber()  # they would pass for replies
-        self.is_muted = self._is_off or self._skips
-        self.is_slow = bool(self._transaction or state.caching or self._skips) or is_bare and state.is_subscriber()
-        self.is_slow |= self.is_stranger()
-        if state.has_login():
+        link, state = self.link, self._state
+        link.is_eager = state.is_subscriber() or state.is_tracked()
+        link.drops_parcels = state.resp == 2 and not state.is_subscriber()  # they would pass for replies
+        link.is_anonymous, link.is_stranger = not state.login, self._is_remote and not state.login
+        if link.is_stranger:
+            self._shared.strangers[self] = None
+        else:
+            self._shared.strangers.pop(self, None)
             self._stranger_s = STRANGER_US / 1e6
 
-    async def _step(self) -> bool:
-        # Returns False if the relay can go on.
-        if self.is_over or self.is_raw and (self.client.has_ended or not self.is_ready()):
-            raise Gone
-        if self.is_raw:
-            return False
-        try:
-            if self.step:
-                await self.recover()
-                return self.step == 0  # further replies are the relay's
-            if self.server is not None and self.take_reply() is not None:  # the last words of a replica
-                self.disconnect()
-            if not self.is_ready():
-                self.disconnect()
-            if (kind := self.kind()) is None and self.client.has_ended:
-                raise Gone
-            if kind is not None and not self.is_congested():
-                return await self._take(kind)
-            if self.is_eager and not self.is_ready():
-                await self.connect()
-                self.begin_anew()
-                return True
-        except Outage as outage:
-            self._refuse(outage.args[0])
-            return True
-        return False
-
-    async def _take(self, kind: int) -> bool:
-        if not self.is_slow and (kind <= kinds.WRITE or self.groups()):
-            session = None if kind == kinds.READ else await self.take_session()
-            await self.connect()
-            if session is not None:
-                self.give_back(session)
-            if kind == kinds.READ or session is not None:
-                return False
-        [words], was_skipped, was_cached = self.peek(), self._skips, bool(self.state.caching)
-        self._skips = False
+    # --- requests that the master does not get as they are
+    def _take_own(self) -> Phase:
+        link, kind, words = self.link, self.link.kind(), self.link.words()
+        name, *rest = [word.lower() for word in words[:4]] or [b""]
         if kind == kinds.BROKEN:
-            self.client.write(b"-ERR %b\r\n" % error if (error := self.syntax_error()) else b"")
-            raise Gone
-        if self.is_stranger():
-            self._check_length(kind, words)
-        if kind == kinds.TOO_LARGE:
-            self._refuse(ERR_PROXY_TOO_LARGE)
-        elif self._transaction is not None and _is_queued(words):
-            await self._queue(self._transaction)
-        else:
-            self.answer(await self._execute(words))
-        if was_cached and self._transaction is None and _name_in(words) != b"client":
-            self.state.caching = []
-        self.is_muted = self.is_muted and not was_skipped
+            link.answer(b"-ERR %b\r\n" % error if (error := link.syntax_error()) else b"")
+            raise _Closed
+        if name in kinds.HTTP:
+            raise _Closed("it speaks HTTP, as in an attack from a web page")
+        if kind == kinds.TOO_LARGE or name == b"fpl.proxy":
+            link.answer(ERR_PROXY_TOO_LARGE if kind == kinds.TOO_LARGE else ERR_ONE_REDIS)
+            if link.is_queueing:  # the next connection learns that the transaction has failed
+                raise _Broken
+            return Phase.SERVING
+        if link.is_queueing or name == b"client" and rest[1:] not in ([b"on"], [b"off"], [b"skip"]):
+            link.replace(encode(*words), kinds.STATE if name == b"client" else kinds.READ)
+            return Phase.SERVING
+        if name == b"client":
+            return self._begin(Phase.ASKING, self._stage([[*words[:2], b"ON"]], partial(self._mute, rest[1])))
+        if name in kinds.RAW:
+            self._send(words)
+            return Phase.OPENING
+        if not self._has_parcels:  # without parcels, a message could pass for a reply
+            return self._begin(Phase.ASKING, self._stage([RESUME], partial(self._begin_parcels, words)))
+        return self._begin(Phase.ASKING, self._subscribing(words, b""))
+
+    def _subscribing(self, words: Words, refusal: bytes) -> _Stage:
+        # RESUME ends the confirmations, and brings a position after them. `refusal`: it has got that error before.
+        self.link.takes_pushes = True
+        return self._stage([words, RESUME], partial(self._confirm, words, self.link.answered, refusal, []))
+
+    def _answer(self, reply: bytes) -> bool:
+        self.link.answer(reply)
         return True
 
-    def _check_length(self, kind: int, words: Words) -> None:
-        has_long_word = kind == kinds.TOO_LARGE or any(len(word) > STRANGER_BULK_BYTES_MAX for word in words)
-        if has_long_word or len(words) > STRANGER_ARGUMENTS_MAX:
-            self.client.write(_ERR_STRANGER % (b"bulk" if has_long_word else b"multibulk"))
-            raise Gone(_TOO_LONG)
+    def _mute(self, how: bytes, reply: bytes) -> bool:
+        # The proxy must count all replies, so it drops them itself.
+        link = self.link
+        if reply == OK:
+            link.muted = 0 if how == b"on" else FOREVER if how == b"off" or link.muted > 2 else 2
+        return self._answer(reply)
 
-    def _refuse(self, error: bytes) -> None:
-        # The requests behind it have come already, and must not run as if it had never been sent.
-        if self.kind() is None:
-            raise Gone("the cell has no master")
-        [words], transaction = self.peek(), self._transaction
-        name = _name_in(words)
-        if name == b"multi" and transaction is None:
-            self._transaction, error = Transaction(error=error), OK
-        elif transaction is not None and name in (b"exec", b"discard"):
-            self._leave(is_open=True)
-        elif transaction is not None:
-            transaction.error = transaction.error or ERR_ABORTED
-        elif name == b"watch":
-            self.is_watching, self._watched_at = True, None
-        self.answer(error)
-        if words and transaction is None and State.is_changed_by(words):
-            raise Gone("the cell has no master")
+    def _begin_parcels(self, words: Words, reply: bytes) -> bool:
+        if is_transient(reply):
+            raise _Broken
+        self._has_parcels = reply == OK
+        self._stages.append(self._subscribing(words, b"" if reply == OK else reply))
+        return True
 
-    async def _execute(self, words: Words) -> bytes:
-        name = _name_in(words)
-        match [name, *map(bytes.lower, words[1:3])]:
-            case [b"quit", *_]:
-                self.answer(OK)
-                raise Gone
-            case _ if name in _HTTP:
-                raise Gone("it speaks HTTP, as in an attack from a web page")
-            case _ if name in _REFUSED:
-                return ERR_ONE_REDIS
-            case [b"client", b"capa", _]:  # it must not ask for redirections
-                return OK
-            case [b"client", b"reply", b"on" | b"off" | b"skip" as mode] if len(words) == 3:
-                self._skips, self._is_off = mode == b"skip", mode == b"off" or mode == b"skip" and self._is_off
-                self.is_muted = mode != b"on"
-                return OK
-            case [b"multi"]:
-                return await self._begin()
-            case [b"exec" | b"discard", *_] if self._transaction is not None:
-                return await self._end(self._transaction, words)
-            case [b"monitor" | b"sync" | b"psync", *_]:
-                await self.connect()
-                self.send(words)
-                self.is_raw = True
-                return b""
-            case _ if name in SUBSCRIBING or name in UNSUBSCRIBING:
-                return await self._subscribe(words)
-        if (wait := wait_of(words)) is not None:
-            return await self._await(words, wait)
-        if (kind := kind_of(words)) == kinds.ONCE:
-            return await self.at_most_once(words)
-        if kind == kinds.WRITE and not (self.state.resp == 2 and self.state.is_subscriber()):
-            return await self.exactly_once(lambda: words)
-        if (reply := await self.repeated(words))[:1] != b"-":
-            self._note(words)
+    def _confirm(self, words: Words, answered: int, refusal: bytes, errors: list[bytes], reply: bytes) -> bool:
+        link, state = self.link, self._state
+        is_first = link.answered == answered
+        if is_transient(reply):
+            raise _Broken
+        if reply[:1] in b"+-":
+            if is_first and not errors:
+                errors.append(reply)
+                return False
+            link.takes_pushes, self._unconfirmed = False, 0
+            return not errors or self._answer(errors[0])
+        word, name, _ = map(text_of, elements(reply))
+        if refusal and word in kinds.SUBSCRIBING:  # the subscription ends with its connection
+            link.answer(refusal)
+            raise _Broken
+        if is_first:
+            link.answer(b"")
+            self._unconfirmed = len(words) - 1 or len(state.names[kinds.UNSUBSCRIBING.index(word)])
+        self._unconfirmed = max(self._unconfirmed - 1, 0)
+        link.client.write(reply)  # as in Redis, also under CLIENT REPLY OFF
+        state.confirm(word, name)
+        self._follow_state()
+        return False
+
+    def _opening(self) -> Phase | None:
+        link = self.link
+        if link.peek_reply() not in b"->":
+            link.answer(b"")
+            link.is_raw = True
+            return Phase.RAW
+        if (error := self._next_reply()) is None:
+            return self._wait()
+        link.answer(error)
+        return Phase.SERVING
+
+    def _raw(self) -> Phase | None:
+        link = self.link
+        if link.pass_through() and self._shared.master.silent_s() <= self._shared.options.wait_s:
+            link.release()
+            return None
+        raise _Closed
+
+    # --- requests of the proxy's own
+    def _send(self, *requests: Words) -> None:
+        assert self.link.server is not None
+        self.link.server.write(b"".join(encode(*words) for words in requests))
+
+    def _next_reply(self) -> bytes | None:
+        assert self.link.server is not None
+        if (reply := self.link.take_reply()) is None and self.link.server.has_ended:
+            raise _Broken
         return reply
 
-    def _note(self, words: Words) -> None:
-        name = words[0].lower()
-        if name == b"watch" and not self.is_watching:
-            self.is_watching, self._watched_at = True, self.server
-        elif name == b"unwatch":
-            self.is_watching = False
-        elif name == b"reset":
-            self._leave(is_open=False)
-            self.state, self._is_off, self.is_muted, self._parcels_at = State(), False, False, None
-        elif State.is_changed_by(words):
-            self.state.note(words)
+    def _stage(self, requests: list[Words], take: Callable[[bytes], bool] | None = None) -> _Stage:
+        return _Stage(partial(self._send, *requests), take or self._expect)
 
-    # --- transactions
-    async def _begin(self) -> bytes:
-        transaction = Transaction()
-        if (reply := await self._open(transaction)) == OK:
-            self._transaction = transaction
-        elif transaction.session is not None:
-            self.give_back(transaction.session)
-        return reply
+    def _expect(self, reply: bytes) -> bool:
+        if is_transient(reply) or reply == ERR_FULL and self._has_served:
+            raise _Broken
+        if reply[:1] != b"-":
+            return True
+        self._give_up_open()
+        if reply == ERR_FULL:
+            self.link.client.write(reply)
+        is_gap = reply.startswith(b"-NOMESSAGES")
+        raise _Closed("it has missed messages" if is_gap else "its connection, login or state was refused")
 
-    async def _open(self, transaction: Transaction) -> bytes:
-        # Makes sure that the present connection has the transaction, and returns the reply to MULTI.
-        while transaction.server is None or transaction.server is not self.server or not self.is_ready():
-            transaction.session = transaction.session or await self.take_session()
-            if (reply := await self.repeated([b"MULTI"])) != OK:  # by itself, or its queue would be executed
-                return reply
-            transaction.server = self.server
-            for at in range(0, len(transaction.queue), QUEUED_MAX):
-                if (replies := await self._exchange(transaction.queue[at : at + QUEUED_MAX])) is None:
-                    break
-                if {*replies} != {QUEUED}:
-                    transaction.error = transaction.error or ERR_ABORTED
-        return OK
+    def _begin(self, phase: Phase, *stages: _Stage) -> Phase:
+        self._stages = deque(stages)
+        if stages:
+            stages[0].send()
+        return phase
 
-    async def _exchange(self, requests: list[Words]) -> list[bytes] | None:
-        self.send(*requests)
-        replies = []
-        for _ in requests:
-            if (reply := await self.reply()) is None or is_transient(reply):
-                await self.pause(reply)
-                return None
-            replies.append(reply)
-        return replies
-
-    async def _queue(self, transaction: Transaction) -> None:
-        if await self._open(transaction) != OK:
-            raise Gone("its transaction was refused after a move")
-        requests = [*takewhile(_is_queued, self.peek(QUEUED_MAX))]
-        for words, reply in zip(requests, await self._exchange(requests) or (), strict=False):
-            if reply == QUEUED:
-                transaction.queue.append(words)
-                self.kept_bytes += sum(len(word) + 40 for word in words)
-            elif reply not in _HARMLESS:
-                transaction.error = transaction.error or ERR_ABORTED
-            self.answer(reply)
-
-    async def _end(self, transaction: Transaction, words: Words) -> bytes:
-        is_exec, is_bare = _name_in(words) == b"exec", len(words) == 1
-        while True:
-            is_here = transaction.server is self.server and self.is_ready()
-            has_lost_watch = self.is_watching and not (self.is_ready() and self._watched_at is self.server)
-            if not is_exec or transaction.error or has_lost_watch:
-                if is_here:
-                    await self._exchange([[b"DISCARD"]])
-                self._leave(is_open=not is_here)
-                return transaction.error or null_array(self.state.resp) if is_exec else OK
-            if not is_here:
-                transaction.error = b"" if await self._open(transaction) == OK else ERR_ABORTED
-                continue
-            session, transaction.server = transaction.session, None
-            if session is not None and is_bare and all(map(is_about_data, transaction.queue)):
-                transaction.session = None
-                reply = await self.attempt(session, words)
-                if reply is None:  # the keys are not watched any more, even on the same connection
-                    self._watched_at = None
-                    continue
-            else:
-                self.send(words)
-                reply = await self.reply() or UNKNOWN
-                for queued, result in zip(transaction.queue, elements(reply), strict=False):
-                    if result[:1] != b"-" and State.is_changed_by(queued):
-                        self.state.note(queued)
-            self._leave(is_open=False)
-            return reply
-
-    def _leave(self, is_open: bool) -> None:
-        # `is_open`: the connection may still be within MULTI, or watch keys.
-        transaction, self._transaction, self.kept_bytes = self._transaction, None, 0
-        if transaction is not None and transaction.session is not None:
-            self.give_back(transaction.session)
-        if is_open and self.server in (self._watched_at, transaction and transaction.server):
-            self.disconnect()
-        self.is_watching, self._watched_at = False, None
-
-    # --- blocking requests
-    async def _await(self, words: Words, wait: Wait) -> bytes:
-        now = self.shared.runtime.now
-        ends_at, began, slice_s = now() + wait.seconds, 0.0, 0.0
-        for at in range(len(words) - wait.streams, len(words)):
-            if words[at] == b"$":  # a later request would skip the entries that come in between
-                last = await self.repeated([b"XREVRANGE", words[at - wait.streams], b"+", b"-", b"COUNT", b"1"])
-                if last[:1] == b"*":
-                    words[at] = text_of(elements(entries[0])[0]) if (entries := elements(last)) else b"0-0"
-
-        def request() -> Words:
-            nonlocal began, slice_s
-            self.begin_anew()  # a long wait sees many failovers, and causes none
-            began, ms = now(), max(1, ceil(1000 * min(ends_at - now(), BLOCK_S)))
-            words[wait.at], slice_s = b"%d" % ms if wait.per_second > 1 else b"%.3f" % (ms / 1000), ms / 1000
-            return words
-
-        while True:
-            if kind_of(words) == kinds.WRITE:
-                reply: bytes | None = await self.exactly_once(request, is_blocking=True)
-            else:
-                await self.connect()
-                self.send(request())
-                reply = await self.reply(is_blocking=True)
-            if reply is None and self.client.has_ended:
-                raise Gone
-            is_in_doubt = reply is not None and reply.startswith(b"-UNKNOWN") and kind_of(words) == kinds.WRITE
-            if reply is None or is_transient(reply) and not is_in_doubt:
-                await self.pause(reply)
-            elif reply not in _NULLS or slice_s < BLOCK_S or is_unblocked(now() - began, slice_s):
-                return reply
-
-    # --- subscriptions
-    async def _subscribe(self, words: Words) -> bytes:
-        # The number of confirmations is unknown, so another request ends them. It also brings a position after them.
-        while True:
-            if self._parcels_at is not self.server or not self.is_ready():
-                if (refusal := await self.repeated(RESUME)) != OK:  # without parcels, a message could pass for a reply
-                    return refusal
-                self._parcels_at = self.server
-            self.send(words, RESUME)
-            confirmed, self.takes_pushes = 0, True
-            while (reply := await self.reply()) is not None and reply[:1] not in b"+-":
-                word, name, _ = elements(reply)
-                self.state.confirm(text_of(word), text_of(name))
-                self.client.write(reply)
-                self._follow_state()
-                confirmed += 1
-            self.takes_pushes = False
-            if confirmed:
-                if reply is None and confirmed < len(words) - 1:
-                    raise Gone("the master was lost among the confirmations of its subscriptions")
-                return b""
-            if reply is not None and not is_transient(reply) and await self.reply() is not None:
-                return reply
-            await self.pause(reply)
+    def _run_stages(self) -> bool:
+        # Returns whether all have ended.
+        while (stages := self._stages) and (reply := self._next_reply()) is not None:
+            if stages[0].take(reply):
+                stages.popleft()
+                if stages:
+                    stages[0].send()
+        return not self._stages

@@ -1,26 +1,4 @@
-# The buffers of one connection, and what all of them share.
-
-cdef enum:
-    EMPTY_BYTES = 16 << 10   # of an empty buffer
-    CONGESTED_BYTES = 1 << 20   # that wait for a client: then its link takes no more replies, and begins no step
-
-
-cdef inline size_t trimmed(Buf *buffer) noexcept nogil:
-    # Return the size of a buffer, after freeing its memory if a few bytes keep much of that.
-    cdef Buf small
-    if buffer.capacity > 4 * u64_max(buf_size(buffer), EMPTY_BYTES):
-        memset(&small, 0, sizeof(small))
-        buf_add(&small, buffer.data + buffer.start, buf_size(buffer))
-        buf_free(buffer)
-        buffer[0] = small
-    return buf_size(buffer)
-
-
-cdef class Relay:
-    def __init__(self, size_t bytes_max, size_t value_bytes_max, on_touch, on_full):
-        self.touched, self.on_touch, self.on_full = [], on_touch, on_full
-        self.bytes_max, self.value_bytes_max = bytes_max, value_bytes_max
-
+# The buffers of one connection.
 
 cdef class Port:
     # A connection that carries nothing. A driver sees an End as this, whose buffers a .pxd file can't declare.
@@ -33,8 +11,8 @@ cdef class Port:
     cdef int sent(self, size_t size) except -1:
         return 0
 
-    cpdef bint wants_input(self) noexcept:
-        return False
+    cpdef size_t room(self) except? 0:
+        return 0
 
 
 @cython.final
@@ -42,8 +20,10 @@ cdef class End(Port):
     cdef Buf input, output
     cdef Scan scan
     cdef Link link
+    cdef uint64_t moved_at  # the tick at which bytes last came or went
     cdef object on_change   # of one without a link
     cdef bint is_closing
+    cdef bint had_room      # when its link last looked
 
     def __init__(self, Relay relay not None, on_change=None):
         self.relay, self.on_change = relay, on_change
@@ -56,36 +36,48 @@ cdef class End(Port):
     cdef int received(self, const char *data, size_t size) except -1:
         if not self.has_ended:
             buf_add(&self.input, data, size)
+            self.moved_at = self.relay.ticks
         return self.changed()
 
     cdef size_t unsent(self, const char **data) noexcept:
-        data[0] = self.output.data + self.output.start
-        return buf_size(&self.output)
+        if buf_size(&self.output) or self.link is None or self is not self.link.server or self.is_closed:
+            data[0] = self.output.data + self.output.start
+            return buf_size(&self.output)
+        data[0] = self.link.client.first() + self.link.step_bytes - self.link.unfed   # a long step is not copied
+        return self.link.unfed
 
     cdef int sent(self, size_t size) except -1:
         cdef Link link = self.link
         cdef bint was_congested = self.is_congested()
+        self.moved_at = self.relay.ticks
+        if not buf_size(&self.output):
+            link.unfed -= size
+            return 0 if link.unfed else self.changed()
         buf_take(&self.output, size)
-        buf_rest(&self.output, EMPTY_BYTES)
         if self.is_closing and not buf_size(&self.output):
             self.abort()
         elif was_congested and not self.is_congested():
             self.changed()
-        elif link is not None and size > EMPTY_BYTES:
+        elif link is not None and (size > SMALL_BYTES or relay_is_short(self.relay)):
             link.account()
         return 0
 
-    cpdef bint wants_input(self) noexcept:
-        return not self.has_ended and (self.link is None or self.link.wants_input(self))
+    cpdef size_t room(self) except? 0:
+        cdef size_t room = 0 if self.has_ended else <size_t>ANY_BYTES if self.link is None else self.link.room(self)
+        self.had_room = room > 0
+        return room
 
     def feed(self, bytes data not None):
         self.received(data, len(data))
 
     def drain(self, size_t most=<size_t>-1):
-        data = (self.output.data + self.output.start)[:u64_min(buf_size(&self.output), most)]
-        if data:
-            self.sent(len(data))
-        return data
+        cdef const char *data
+        cdef size_t size
+        drained = b""
+        while size := u64_min(self.unsent(&data), most - len(drained)):
+            drained += data[:size]
+            self.sent(size)
+        return drained
 
     def connected(self):
         self.is_connected = True
@@ -115,6 +107,7 @@ cdef class End(Port):
             return None
         value = self.first()[:size]
         self.drop(size)
+        buf_rest(&self.input, SMALL_BYTES)
         return value
 
     def finish(self):
@@ -152,14 +145,15 @@ cdef class End(Port):
         return 0
 
     cdef inline bint is_congested(self) noexcept:
-        return buf_size(&self.output) >= CONGESTED_BYTES
+        return buf_size(&self.output) >= (SMALL_BYTES if relay_is_short(self.relay) else CONGESTED_BYTES)
 
     cdef inline const char *first(self) noexcept:
         return self.input.data + self.input.start
 
     cdef inline size_t next_size(self) noexcept:
-        return value_size(&self.scan, self.first(), buf_size(&self.input)) if buf_size(&self.input) else 0
+        # Return the size of the first value, or 0 if it is incomplete.
+        cdef size_t size = buf_size(&self.input)
+        return self.scan.at if size and scan_value(&self.scan, self.first(), size) else 0
 
     cdef inline void drop(self, size_t size) noexcept:
         buf_take(&self.input, size)
-        buf_rest(&self.input, EMPTY_BYTES)

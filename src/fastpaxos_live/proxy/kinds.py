@@ -1,71 +1,69 @@
-"""What the proxy must know of requests and replies to decide whether it may send a request again."""
-
-import re
+"""What the proxy must know of a request: whether it may write or wait, and what its reply can tell."""
 
 from ..codec.reply import array, bulk
 from ..codec.users import command_of
-from ..request_kinds import UNFLAGGED_WRITES, is_write
-from ..spec import phrases
 from ..spec.commands import COMMANDS, Command
+from ..spec.operations import PUBLISHES, WRITES
+from ..spec.rights import STRANGER_ARGUMENTS_MAX, STRANGER_BULK_BYTES_MAX
 
 Words = list[bytes]
 
-# The relay takes the first four itself. A read or a write can be a part of a group.
-READ, WRITE, MULTI, EXEC, RARE, TOO_LARGE, BROKEN = range(7)
-ONCE = 7  # it changes something, but no session takes it
+READ, WRITE = 0, 1
+WAIT, POP = 2, 3  # likewise, but it may block, so it is a step alone
+ONCE = 4  # it changes something outside of the marks, and is a step alone
+MULTI, EXEC, DISCARD, WATCH, UNWATCH = range(5, 10)
+STATE, RESET = 10, 11  # Python learns from its reply
+OWN, TOO_LARGE, BROKEN = range(12, 15)  # the master does not get it as it is
+BY_WORDS = 15  # in BY_NAME: `kind_of` decides
+BY_BLOCK = 16  # likewise, plus READ or WRITE: it is that, unless it has the option BLOCK
+WORDS_SEEN = 5  # by `kind_of`
 
-_WRITES = UNFLAGGED_WRITES | {"publish", "spublish"}
-_ONCE = {"fpl.session", "script flush", "function flush", "fpl.stopchanges"}  # besides those for administrators
+STRANGER_BYTES_MAX = STRANGER_ARGUMENTS_MAX * (STRANGER_BULK_BYTES_MAX + 16)  # of its longest request
+SUBSCRIBING = b"subscribe", b"psubscribe", b"ssubscribe"
+UNSUBSCRIBING = b"unsubscribe", b"punsubscribe", b"sunsubscribe"
+RAW = b"monitor", b"sync", b"psync"
+HTTP = b"post", b"host:"
+
+_OF_STATE = "auth hello select quit client|setname client|setinfo client|no-evict client|no-touch client|tracking"
+_SPECIAL = {
+    "multi": MULTI, "exec": EXEC, "discard": DISCARD, "watch": WATCH, "unwatch": UNWATCH, "reset": RESET,
+    "xread": BY_BLOCK + READ, "xreadgroup": BY_BLOCK + WRITE, "fpl.changes": WAIT, "client|reply": OWN,
+    **dict.fromkeys([*_OF_STATE.split(), "client|caching"], STATE),
+    **dict.fromkeys(map(bytes.decode, [*SUBSCRIBING, *UNSUBSCRIBING, *RAW, *HTTP, b"fpl.proxy"]), OWN),
+}  # fmt: skip
 _LOOKS = {"get", "list", "len", "latest", "history", "users", "getuser", "help"}  # subcommands that change nothing
-
-_TRANSIENT = re.compile(
-    rf"-(TRYAGAIN|UNKNOWN) .*({phrases.NOTHING_DONE}|{phrases.IN_DOUBT})|-TRYAGAIN [Tt]his replica "
-    r"|-CLUSTERDOWN The cell has no master|-MOVED \d+ \S+\r\n".encode()
-)
-_REFUSED = re.compile(rf"-(NOSESSION|NOPERM|NOAUTH|OOM|ERR disk) |-.*{phrases.NOTHING_DONE}".encode())
+_WRITING = {"fpl.session", "fpl.multiop"}  # by what they contain
 
 
-def _kind(command: Command) -> int:
-    name = command.name.replace("|", " ")
-    if name in _ONCE or "admin" in command.flags.split() and name.partition(" ")[2] not in _LOOKS:
+def _kind(command: Command, container: Command | None = None) -> int:
+    flags, core = command.flags.split(), command.core or container and container.core
+    if command.name in _SPECIAL:
+        return _SPECIAL[command.name]
+    if "admin" in flags and command.name.partition("|")[2] not in _LOOKS:
         return ONCE
-    return WRITE if name in _WRITES or is_write(name) or "write" in command.flags.split() else READ
+    is_write = "write" in flags or command.name in _WRITING or core is not None and core.opcode in WRITES | PUBLISHES
+    return is_write + (WAIT if core and "blocking" in flags else READ)
 
 
 def kind_of(words: Words) -> int:
-    """Return READ for a request that may be repeated, WRITE for one that needs a session, or ONCE."""
-    return READ if (command := command_of(words)) is None else _kind(command)
-
-
-def is_about_data(words: Words) -> bool:
-    """Return whether a transaction with this request can be in a session."""
+    """Return the kind of a request whose name does not tell, from its first words."""
+    if words[0].lower() == b"fpl.session":
+        inner = BY_NAME.get(words[3].lower()) if len(words) > 3 else None
+        return EXEC if inner == EXEC and len(words) == 4 else POP if inner in (POP, BY_BLOCK + WRITE) else WRITE
     command = command_of(words)
-    return command is not None and command.name != "select" and command.core is not None and _kind(command) != ONCE
+    return READ if command is None else _kind(command, COMMANDS.get(command.name.partition("|")[0]))
 
 
-def _is_usual(command: Command) -> bool:
-    flags = command.flags.split()
-    is_data = command.name in (*_WRITES, "ping", "echo") or "write" in flags or "readonly" in flags
-    return is_data and command.core is not None and "blocking" not in flags and _kind(command) != ONCE
-
-
-OF_RELAY = {name.encode(): _kind(command) for name, command in COMMANDS.items() if _is_usual(command)}
-OF_RELAY |= {b"multi": MULTI, b"exec": EXEC}
+BY_NAME = {
+    **{name.encode(): BY_WORDS if one.subcommands else _kind(one) for name, one in COMMANDS.items()},
+    **{name.encode(): kind for name, kind in _SPECIAL.items() if "|" not in name},
+    b"fpl.session": BY_WORDS,
+}
 
 
 def is_transient(reply: bytes) -> bool:
-    """Return whether this is the cell's word that it has no outcome now, and no error of a script's own."""
-    return _TRANSIENT.match(reply) is not None
-
-
-def may_refuse_settling(reply: bytes) -> bool:
-    """Return whether this reply to SETTLE may be about SETTLE itself, and so says nothing of the request."""
-    return _REFUSED.match(reply) is not None
-
-
-def denies(reply: bytes, command: bytes) -> bool:
-    """Return whether this reply says that the user has no right to that command."""
-    return reply.startswith(b"-NOPERM ") and b"'%b' command" % command in reply
+    """Return whether a request of the proxy's own may get another reply later."""
+    return reply.startswith((b"-TRYAGAIN", b"-CLUSTERDOWN", b"-UNKNOWN"))
 
 
 def encode(*words: bytes) -> bytes:

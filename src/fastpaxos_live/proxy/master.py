@@ -16,9 +16,11 @@ have got the address of a former member.
 
 from collections.abc import Callable, Sequence
 from functools import partial
+from math import inf
 
 from ..host.pushes.history import MASTER_PUSH
 from ..host.runtime import Cancelled, Event, Runtime, Task, sleep
+from ..spec.levels import LEVEL_STEPS
 from ..text import Address, parse_address
 from ._relay import End, elements
 from .kinds import Words, encode, is_transient, text_of
@@ -47,7 +49,8 @@ class Master:
         self.address: Address | None = None  # of the last one
         self.is_there = Event()  # it is connected, and has not said that it is no master any more
         self.confirmed_at = runtime.now()
-        self.is_standalone = True
+        self.excused_at = -inf  # when a replica last said that the master is in a long step
+        self.is_alone = False  # no other replica could take its place
         self.moves = 0
         self.problems: dict[Address, str] = {}  # why a replica does not answer
         self.refusals: dict[Address, str] = {}  # the errors among these
@@ -58,6 +61,7 @@ class Master:
         self._cell = b""  # its id and generation, by the last answer of a given address
         self._epochs: dict[Address, int] = {}  # of those that have called themselves the master, while connected
         self._members: dict[Address, tuple[bytes, Address | None]] = {}  # as whom each answers: name, listed address
+        self._terms: dict[Address, tuple[bytes, int]] = {}  # by each one's last answer, with its applied instance
         self._tasks: dict[Address, Task] = {}
         self._changed: dict[Address, Event] = {}  # for which each task waits
         self._follow(addresses)
@@ -82,7 +86,7 @@ class Master:
                 if not await self._ask(address, end, changed):  # one broken connection is no reason for two moves
                     self._members.pop(address, None)
             except Cancelled:
-                for facts in self._members, self.problems, self.refusals:
+                for facts in self._members, self._terms, self.problems, self.refusals:
                     facts.pop(address, None)
                 raise
             finally:
@@ -93,9 +97,9 @@ class Master:
 
     async def _ask(self, address: Address, end: End, changed: Event) -> bool:
         # Returns at the end of the connection, whether it was ever of use.
-        requests, has_answered = self._login(), False
+        requests, has_answered, question = self._login(), False, [b"FPL.PROXY", b"MASTER", b"%d" % LEVEL_STEPS]
         while True:
-            end.write(b"".join(encode(*words) for words in [*requests, [b"FPL.PROXY", b"MASTER"]]))
+            end.write(b"".join(encode(*words) for words in [*requests, question]))
             replies, has_news, left_s = list[bytes](), False, SILENT_S
             while len(replies) <= len(requests):
                 if (value := end.take()) == MASTER_PUSH:
@@ -110,6 +114,9 @@ class Master:
                     began = self._runtime.now()
                     await changed.wait(ASK_S)
                     left_s -= min(ASK_S, self._runtime.now() - began)  # the rest was a stall of the proxy itself
+            if len(question) > 2 and replies[-1].startswith(b"-ERR wrong number of arguments"):  # release 0.8.0
+                del question[2:]
+                continue
             if not self._take(address, replies):
                 return has_answered
             has_answered = True
@@ -123,8 +130,10 @@ class Master:
         try:
             if error := next((reply for reply in replies if reply[:1] == b"-"), b""):
                 raise ValueError(text_of(error).decode(errors="replace"))
-            *facts, listed = elements(replies[-1])
-            cell, name, epoch, is_standalone = map(text_of, facts)
+            facts = elements(replies[-1])
+            *first, listed = facts[:5]
+            cell, name, epoch, _ = map(text_of, first)
+            term, applied, is_excused = map(text_of, facts[5:]) if facts[5:] else (b"", b"0", b"0")
             words = [*map(text_of, elements(listed))]
             members = {name: parse_address(text.decode()) for name, text in zip(words[::2], words[1::2], strict=True)}
         except ValueError as problem:
@@ -138,11 +147,13 @@ class Master:
         self.problems.pop(address, None)
         self.refusals.pop(address, None)
         self._members[address] = name, members.get(name)
+        self._terms[address] = term, int(applied)
+        self.excused_at = self._runtime.now() if int(is_excused) else self.excused_at
         self._note(address, int(epoch))
         known = {self._members.get(given) for given in self._given}
         others = [member for name, member in members.items() if (name, member) not in known]
         if address == self.address and int(epoch):
-            self.confirmed_at, self.is_standalone = self._runtime.now(), bool(int(is_standalone))
+            self.confirmed_at, self.is_alone = self._runtime.now(), len(members) == 1
             self._follow(others)
         elif not self.is_there.is_set and not self._untried:  # a follower's list may be outdated, so it only adds
             self._follow([*self._tasks, *others])
@@ -179,6 +190,10 @@ class Master:
             self._runtime.log.info("the master is", address=str(best), epoch=self._epochs[best])
             self._on_move()
         self.is_there.set()
+
+    def term(self) -> tuple[bytes, int]:
+        """Return the name of the mastership, which is empty below LEVEL_STEPS, and an instance that it has applied."""
+        return self._terms.get(self.address, (b"", 0)) if self.address else (b"", 0)
 
     def silent_s(self) -> float:
         """Return for how long no master has answered."""

@@ -1,9 +1,7 @@
 """What a client has said about its connection, and so must be said again on the next one."""
 
-from .kinds import Words
+from .kinds import SUBSCRIBING, UNSUBSCRIBING, Words
 
-SUBSCRIBING = b"subscribe", b"psubscribe", b"ssubscribe"
-UNSUBSCRIBING = b"unsubscribe", b"punsubscribe", b"sunsubscribe"
 _OF_CLIENT = b"setname", b"setinfo", b"no-evict", b"no-touch"
 _INVALIDATIONS = b"__redis__:invalidate"
 _NAMES_MAX = 1000  # in one request that subscribes again
@@ -13,26 +11,18 @@ class State:
     """The state of one connection."""
 
     def __init__(self) -> None:
-        self.user = b"default"
         self.resp = 2
-        self.caching: Words = []  # CLIENT CACHING, which counts for the next request
         self.names: tuple[dict[bytes, None], ...] = ({}, {}, {})  # its subscriptions, by kind
-        self._login: Words = []
+        self.login: Words = []
+        self._caching: Words = []
         self._settings: dict[tuple[bytes, ...], Words] = {}
         self._tracking: dict[tuple[bytes, ...], None] = {}  # each request may add prefixes
-
-    @staticmethod
-    def is_changed_by(words: Words) -> bool:
-        """Return whether later requests would mean something else without this one."""
-        name, more = words[0].lower(), words[1].lower() if len(words) > 1 else b""
-        is_client = name == b"client" and more in (*_OF_CLIENT, b"tracking", b"caching")
-        return is_client or name in (b"auth", b"hello", b"select", b"reset")
 
     def note(self, words: Words) -> None:
         """Take a request that has succeeded."""
         match [word.lower() for word in words]:
             case [b"auth", *_]:
-                self.user, self._login = words[1] if len(words) > 2 else b"default", words
+                self.login = words
             case [b"hello", b"2" | b"3" as version, *_]:  # HELLO FPL only asks
                 self.resp, self._settings[b"hello",] = int(version), words[:2]
                 while options := words[2:]:
@@ -44,9 +34,9 @@ class State:
             case [b"client", b"tracking", b"on", *_]:
                 self._tracking[tuple(words)] = None
             case [b"client", b"tracking", *_]:
-                self._tracking.clear()
-            case [b"client", b"caching", _]:
-                self.caching = words
+                self._tracking, self._caching = {}, []
+            case [b"client", b"caching", b"yes"]:  # it may be meant for the next request, and to track more is safe
+                self._caching = words
             case [b"client", setting, *values] if setting in _OF_CLIENT:
                 self._settings[(setting, *values[:-1])] = words
 
@@ -57,23 +47,20 @@ class State:
         elif word in UNSUBSCRIBING:
             self.names[UNSUBSCRIBING.index(word)].pop(name, None)
 
-    def has_login(self) -> bool:
-        return bool(self._login)
-
     def is_subscriber(self) -> bool:
         return any(self.names)
 
     def is_tracked(self) -> bool:
         return bool(self._tracking)
 
-    def is_bound(self) -> bool:
+    def is_redirected(self) -> bool:
         """Return whether it depends on the id of a connection, which a move changes."""
         redirects = any(b"redirect" in map(bytes.lower, words) for words in self._tracking)
         return redirects or _INVALIDATIONS in self.names[0]
 
-    def greeting(self) -> list[Words]:
-        """Return the requests that give a new connection this state, but for its subscriptions."""
-        return [*filter(None, [self._login, *self._settings.values(), *map(list, self._tracking), self.caching])]
+    def settings(self) -> list[Words]:
+        """Return the requests that give a new connection this state, but for its login and its subscriptions."""
+        return [*filter(None, [*self._settings.values(), *map(list, self._tracking), self._caching])]
 
     def subscriptions(self) -> list[Words]:
         """Return the requests that make them."""

@@ -1,41 +1,44 @@
 # Finds the ends of the values that a replica sends.
 
 cdef struct Scan:
-    size_t at      # of the next element
-    int64_t left   # elements that the value still lacks; 0: none has begun
+    size_t at      # so many bytes belong to the value
+    int64_t left   # elements that it still lacks; 0: none has begun
+    size_t skip    # bytes that the present one still lacks, if it is a string
 
 
-cdef inline size_t value_size(Scan *scan, const char *data, size_t size) noexcept nogil:
-    # Return the size of the first value, or 0 if it is incomplete: the next call goes on where this one has stopped.
+cdef inline bint scan_value(Scan *scan, const char *data, size_t size) noexcept nogil:
+    # Return whether the first value is complete. If not, the next call goes on where this one has stopped.
     cdef const char *line
-    cdef const char *end
+    cdef size_t length
     cdef int64_t number
-    cdef size_t after
     if not scan.left:
         scan.at, scan.left = 0, 1
     while scan.left:
-        line = data + scan.at
-        end = line + line_size(line, size - scan.at) - 1
-        if scan.at == size or end[0] != c'\n':
-            return 0
-        after, number = end + 1 - data, -1
-        if line[0] in b"$=!*~>%" and end - line > 2:
-            if not integer_parse(line + 1, end - line - 2, &number) or number > 1 << 30:
-                number = -1
-        if number >= 0 and line[0] in b"$=!":
-            after += number + 2
-            if after > size:
-                return 0
-        elif number > 0:
-            scan.left += 2 * number if line[0] == c'%' else number
-        scan.at = after
+        if not scan.skip:
+            line, number = data + scan.at, -1
+            length = line_size(line, size - scan.at)
+            if not length or line[length - 1] != c'\n':
+                return False
+            if line[0] in b"$=!*~>%|" and length > 3:
+                if not integer_parse(line + 1, length - 3, &number) or number > 1 << 30:
+                    number = -1
+            scan.at += length
+            if number >= 0 and line[0] in b"$=!":
+                scan.skip = number + 2
+            elif number >= 0:   # attributes precede a value
+                scan.left += 2 * number + (line[0] == c'|') if line[0] in b"%|" else number
+        length = u64_min(scan.skip, size - scan.at)
+        scan.at, scan.skip = scan.at + length, scan.skip - length
+        if scan.skip:
+            return False
         scan.left -= 1
-    return scan.at
+    return True
 
 
 cdef inline size_t whole_size(const char *data, size_t size) noexcept nogil:
-    cdef Scan scan = Scan(0, 0)
-    return value_size(&scan, data, size)
+    # Return the size of the first value, or 0 if it is incomplete.
+    cdef Scan scan = Scan(0, 0, 0)
+    return scan.at if scan_value(&scan, data, size) else 0
 
 
 cdef inline size_t line_size(const char *data, size_t size) noexcept nogil:
@@ -48,11 +51,6 @@ cdef inline size_t line_size(const char *data, size_t size) noexcept nogil:
 
 cdef inline bint begins(const char *data, size_t size, const char *text) noexcept nogil:
     return size >= strlen(text) and not memcmp(data, text, strlen(text))
-
-
-cdef inline bint is_plain_reply(const char *data, size_t size) noexcept nogil:
-    # Whether this is certainly the outcome of its request, and says nothing about the cell or the session.
-    return data[0] != c'-' or begins(data, size, b"-ERR ") or begins(data, size, b"-WRONGTYPE ")
 
 
 def elements(bytes value not None):

@@ -32,7 +32,7 @@ cdef extern from "<sys/socket.h>" nogil:
 
 cdef enum:
     EVENTS_MAX = 256
-    CHUNK_BYTES = 256 << 10   # of one read, and of one write with TLS
+    CHUNK_BYTES = 256 << 10   # of one read at most, and of one write with TLS
     STAY_NS = 5_000_000       # of a turn: a return to the event loop costs more than a request
     LINGER_MS = 2             # that a turn waits for the next event
     BLOCKED = -1
@@ -47,13 +47,13 @@ cdef class Socket:
     cdef uint32_t events   # that epoll reports; 0: it is not in the set
     cdef bint has_tls, is_shut
 
-    cdef ssize_t read(self, char *data) except -3:
+    cdef ssize_t read(self, char *data, size_t room) except -3:
         cdef ssize_t size = 0, more = 1
         if not self.has_tls:
-            size = recv(self.file, data, CHUNK_BYTES, 0)
+            size = recv(self.file, data, min(room, CHUNK_BYTES), 0)
             return size if size >= 0 else BLOCKED if errno in (EAGAIN, EINTR) else FAILED
         try:
-            while more and size <= CHUNK_BYTES // 2:   # each call takes a whole record, so the kernel has the rest
+            while more and size < <ssize_t>min(room, CHUNK_BYTES // 2):   # each call takes a whole record
                 more = self.sock.recv_into(PyMemoryView_FromMemory(data + size, CHUNK_BYTES - size, PyBUF_WRITE))
                 size += more
         except (SSLWantReadError, SSLWantWriteError):
@@ -116,11 +116,15 @@ cdef class ProxyEdge:
 
     cdef int take(self, Socket one, uint32_t events) except -1:
         cdef ssize_t size
+        cdef size_t room
         if events & EPOLLOUT:
             self.send_output(one)
         if one.port.is_closed or not events & (EPOLLIN | EPOLLERR | EPOLLHUP):
             return 0
-        size = FAILED if one.port.has_ended else one.read(self.chunk)
+        room = one.port.room()
+        if not room and not (one.port.has_ended and events & (EPOLLERR | EPOLLHUP)):   # since this event was reported
+            return self.send_output(one)
+        size = FAILED if one.port.has_ended else one.read(self.chunk, room)
         if size > 0:
             one.port.received(self.chunk, size)
         elif size == 0:
@@ -167,7 +171,7 @@ cdef class ProxyEdge:
         if port.is_finished and sent >= 0 and not one.is_shut:
             one.is_shut = True
             shutdown(one.file, SHUT_WR)
-        return self.listen(one, (EPOLLIN if port.wants_input() else 0) | (EPOLLOUT if sent == BLOCKED else 0))
+        return self.listen(one, (EPOLLIN if port.room() else 0) | (EPOLLOUT if sent == BLOCKED else 0))
 
     cdef int listen(self, Socket one, uint32_t events) except -1:
         # A socket that wants no event leaves the set, which would report its hang-up again and again.

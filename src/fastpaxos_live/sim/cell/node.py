@@ -584,6 +584,7 @@ class Node:
             quorum_reads=plan.quorum_reads, memory_bytes_max=plan.memory_bytes_max, work_max=plan.work_max,
             eviction=plan.eviction, relief_bytes=plan.relief_bytes,
             sub_leases=plan.sub_leases and Random(f"{world.seed} reads {self.id} {self.boots}").random() < 0.9,
+            outcomes_max=plan.outcomes_max, outcomes_bytes_max=plan.outcomes_bytes_max,
             feed_bytes=plan.feed_bytes, busy_us_max=plan.busy_us, step_cost_max=plan.step_cost_max,
             # States are small here. So with short turns, catch-up has many parts, and values wait for their turn.
             fetch_bytes=self._fetch_bytes(), apply_work_max=min(plan.work_max // 8, APPLY_WORK_MAX),
@@ -763,7 +764,7 @@ class Node:
         if damaged := self.replica.read_done(position, data):
             self.writer.miss(log_damaged(damaged), position, len(data))
         elif data and position < self.writer.vouched_told:
-            self.world.check.handed_on(self.id, self.world.cell_id, position, data)
+            self.world.check.handed_on(self.id, self.world.cell_id, position, data, self.is_witness)
 
     # --- output
     def _drain(self, boot: int) -> bool:

@@ -6,7 +6,7 @@ from typing import Any, NamedTuple
 
 from ...disk.snapshots import KEPT
 from ...spec.levels import LEVEL_MAX
-from ...spec.limits import FEED_BYTES, LONG_FRAME_BYTES
+from ...spec.limits import FEED_BYTES, LONG_FRAME_BYTES, OUTCOMES_BYTES_MAX, OUTCOMES_MAX
 from ...spec.operations import SCRIPT_COST_MAX
 
 ALWAYS_MOVED = 1  # `redirect`
@@ -117,6 +117,10 @@ class Plan:
     repairs: int = 0  # acts of `sim/cluster/slips.py`, on a cluster of its own after the run
     slips: int = 0  # acts of `sim/faults/slips.py`, on a cell of its own after the run
     proxy: bool = False  # further clients connect through a proxy (`sim/load/proxied.py`); it needs `pushes_us`
+    proxy_breaks_us: int = 0  # the mean time between two breaks of its connections; 0: there are none
+    proxy_is_hasty: bool = False  # its waits end within a run
+    outcomes_max: int = OUTCOMES_MAX  # of its connections, at each replica
+    outcomes_bytes_max: int = OUTCOMES_BYTES_MAX
     pushes_us: int = 0  # mean pause of the clients of `sim/load/pushes.py`; 0: none
     operators_us: int = 0  # the same for `sim/load/operators.py`
     collections_us: int = 0  # the same for `sim/load/collections.py`

@@ -33,7 +33,7 @@ from collections.abc import Iterable, Mapping
 from typing import NamedTuple
 
 from ...codec.frames import value_header
-from ...codec.ops import op_decode, op_has
+from ...codec.ops import op_database, op_decode, op_has, op_parts
 from ...spec.formats import ACCEPT, HEADER_BYTES, LEARN
 from ...spec.limits import SHOWN_AHEAD_MS
 from ...spec.operations import OP_CLOCK, OP_CURSOR, OP_EVICT, OP_STOPCHANGES, OP_USERS
@@ -41,7 +41,7 @@ from .collections import WAITS, Entry, key_deadline, next_expiry
 from .invariants import Violation
 from .messages import messages_in
 from .model import Model
-from .requests import EPOCH_PLACE, FOREVER, OK, Kind, Request, database_of, without_tests
+from .requests import EPOCH_PLACE, FOREVER, OK, PROXIED_DATABASE, Kind, Request, database_of, without_tests
 from .scripts import run_entry
 
 _JUDGED_ELSEWHERE = {OP_CURSOR, OP_STOPCHANGES, OP_EVICT, OP_CLOCK, OP_USERS}  # in feed.py, or no requests
@@ -51,6 +51,11 @@ _POPS = {  # a list of the checks' own, so that a wrong row of spec/ is found
 }
 NEVER = 1 << 62  # a place after all others
 SLACK_MS = 50  # rounding, and the time from a candidate's promises, which give its clock, to its mastership
+
+
+def _is_judged_elsewhere(operation: bytes) -> bool:
+    is_proxied = any(op_database(part, 0) == PROXIED_DATABASE for part in op_parts(operation))
+    return is_proxied or op_has(operation, _JUDGED_ELSEWHERE)
 
 
 def chosen_values(written: list[list[bytes]], checksums: dict[int, int]) -> list[bytes]:
@@ -180,7 +185,7 @@ class Log:
                 self._offsets.append((self.last, model.offsets[-1]))
             if messages := messages_in(operation):
                 self.published |= dict.fromkeys(messages, self.applied_at[len(self.starts) - 1])
-            elif reply is not WAITS and not op_has(operation, _JUDGED_ELSEWHERE):
+            elif reply is not WAITS and not _is_judged_elsewhere(operation):
                 self.writes.setdefault(without_tests(operation), Places([], [])).add(self.last, reply)
             for key in dict.fromkeys(changed):
                 self._changed(key, model.entries.get(key))

@@ -557,10 +557,10 @@ class CellCheck:
                     f"of instance {at} at {record}"
                 )
 
-    def handed_on(self, replica: int, cell_id: int, position: int, data: bytes) -> None:
+    def handed_on(self, replica: int, cell_id: int, position: int, data: bytes, is_witness: bool = False) -> None:
         """Check a part of the log with which a replica goes on; it begins with the frame that the replica asked for."""
-        if data[8:12] == GROUP_MAGIC.to_bytes(4, "little"):
-            return  # a witness's first extent
+        if is_witness and data[8:12] == GROUP_MAGIC.to_bytes(4, "little"):
+            return  # its first extent
         try:
             frame_decode(cell_id, data, 0, frame_length(cell_id, data, 0))
         except BadFrame:

@@ -15,6 +15,7 @@ from . import lua
 DATABASES: Final = (0, 0, 0, 1, 7, 8)  # as often as each one here
 SHUFFLED: Final = (7, 8)  # databases that clients also clear and swap, and between which they move keys
 TYPED_DATABASE: Final = 3  # has all collections, and only their clients use it
+PROXIED_DATABASE: Final = 9  # its clients are behind a proxy, and know each of their replies
 ACCOUNTS: Final = (b"a0", b"a1", b"a2")  # hold numbers that only transfers change: their sum is always 0
 COMPARED: Final = (b"rv0", b"rv1")  # only written by a client that knows the value: no such change may be lost
 FOREVER: Final = 1 << 62

@@ -1,4 +1,7 @@
-"""A proxy, and the clients behind it. Each has keys of its own, and knows what they must hold."""
+"""A proxy, and the clients behind it: one of the history, subscribers, and writers that know each of their replies.
+
+None of them may get an error or be closed, unless docs/develop/proxy.md lists the cause, and the run has it.
+"""
 
 from collections import deque
 from functools import partial
@@ -7,22 +10,27 @@ from typing import TYPE_CHECKING, Any
 
 from ...proxy._relay import End
 from ...proxy.proxy import Options, Proxy
+from ...spec.errors import ERR_REPLY_LOST
+from ...spec.limits import OUTCOMES_BYTES_MAX
 from ...text import Address
 from ..cell.link import Error, Link
 from ..cell.runtime import VirtualRuntime
+from ..checks.handover import is_undisturbed
 from ..checks.invariants import Violation
 from ..checks.messages import Messages
-from ..checks.requests import Request
+from ..checks.requests import PROXIED_DATABASE, Request
+from .clients import Client
 from .pushes import Pushed, Reader, Subscriber
 
 if TYPE_CHECKING:
     from ..cell.world import World
 
-PATIENT = Options(wait_s=3600, breaks_max=10_000)  # more than a run has, so no client may get an error
+PATIENT = Options(wait_s=3600, outcome_s=3600, breaks_max=10_000)  # more than a run has
+HASTY = PATIENT._replace(wait_s=1.5, outcome_s=0.5)
+LOST = ERR_REPLY_LOST[1:-2]
 STUCK_US = 2_000_000
-PROXIED_AT = 9  # a database that no other client uses
 SCRIPT = b"redis.call('PUBLISH', 'unheard', 'x') return redis.call('INCR', KEYS[1])"
-MIMIC = b"return redis.error_reply('NOTDONE ' .. redis.call('INCR', KEYS[1]))"  # as SETTLE might answer
+MIMIC = b"return redis.error_reply('MOVED ' .. redis.call('INCR', KEYS[1]))"  # as the cell might answer
 FICKLE = b"return ARGV[1] == 'write' and redis.call('INCR', KEYS[1]) or tonumber(redis.call('GET', KEYS[1]) or 0)"
 
 
@@ -33,9 +41,11 @@ class _Upstream:
         self.world, self.id, self.end = world, id, end
         self.link: Link | None = None
         self.asked: deque[Request] = deque()  # of the history
+        self._is_shut = False
 
     def on_data(self, link: Link, data: bytes) -> None:
-        self.end.feed(data)
+        if self.link is not None:
+            self.end.feed(data)
 
     def on_closed(self, link: Link) -> None:
         self.link = None
@@ -47,13 +57,26 @@ class _Upstream:
             link.post("close_client", link)
         elif self.link is not None:
             self.link.send(self.end.drain())
+            if self.end.is_finished and not self._is_shut:
+                self._is_shut = True
+                self.link.send_fin(lambda: None)
+
+    def cut(self, notice_us: int) -> None:
+        """Break the connection. The replica notices that later, and may get more requests until then."""
+        if (link := self.link) is not None:
+            self.on_closed(link)
+            self.world.after(notice_us, link.post, "close_client", link)
 
 
 class _Downstream:
     """A client's connection to the proxy, with what a client uses of a `Link`."""
 
-    def __init__(self, client: Pushed, end: End) -> None:
-        self.client, self.end = client, end
+    lost = False
+    successes = 0
+    node = None  # so the faults that aim at the clients of a replica leave it alone
+
+    def __init__(self, client: Pushed | Client, end: End) -> None:
+        self.client, self.end, self.resp = client, end, client.resp
 
     def send(self, data: bytes) -> None:
         self.end.feed(data)
@@ -76,11 +99,13 @@ class ProxyMachine:
     def __init__(self, world: World, id: int) -> None:
         self._world, self._id = world, id
         self._proxy: Proxy | None = None
+        self._random = Random(f"{world.seed} breaks of the proxy")
+        self._has_had_horizon = False
 
     def boot_us(self) -> int:
         return self._world.now
 
-    def accept(self, client: Pushed) -> _Downstream:
+    def accept(self, client: Pushed | Client) -> _Downstream:
         """Connect a client. The first one starts the proxy."""
         world = self._world
         if self._proxy is None:
@@ -88,13 +113,36 @@ class ProxyMachine:
             self._proxy = Proxy(
                 runtime,
                 [Address("machine", number) for number in range(1, world.plan.replicas + 1)],
-                PATIENT,
+                HASTY if world.plan.proxy_is_hasty else PATIENT,
                 connect=lambda address, end: world.after(world.network.delay(), self._connect, address, end),
                 on_touch=lambda: world.after(0, self._carry),
             )
+            if world.plan.proxy_breaks_us:
+                self._break()
         end = self._proxy.accept()
         end.socket = downstream = _Downstream(client, end)
         return downstream
+
+    def excuses(self, error: bytes, asked: int) -> bool:
+        """Return whether a request that was sent at that time may get this error."""
+        world = self._world
+        replicas = [node.replica for node in world.nodes[1:] if node.replica is not None]
+        self._has_had_horizon |= any(replica.settling().horizon for replica in replicas)
+        may_lack_outcome = self._has_had_horizon or world.plan.outcomes_bytes_max < OUTCOMES_BYTES_MAX
+        if may_lack_outcome and error.startswith((LOST, b"UNKNOWN the proxy ", b"TRYAGAIN the proxy ")):
+            return True
+        is_of_outage = error.startswith((b"UNKNOWN ", b"TRYAGAIN ", b"CLUSTERDOWN "))
+        return is_of_outage and world.plan.proxy_is_hasty and not world.is_settled(asked)
+
+    def _break(self) -> None:
+        assert self._proxy is not None
+        world, random = self._world, self._random
+        busy = [link.server for link in self._proxy.clients if link.server is not None and link.step]
+        if busy and isinstance(upstream := random.choice(busy).socket, _Upstream):
+            world.count("proxied_break")
+            upstream.cut(random.choice((0, 50_000)))
+        if world.now < world.load_until:
+            world.after(1 + int(random.expovariate(1 / world.plan.proxy_breaks_us)), self._break)
 
     def _on_event(self, event: str) -> None:
         if "internal error" in event:
@@ -137,18 +185,32 @@ class _Proxied(Pushed):
     def _connect(self) -> None:
         self.connection += 1
         self.link = self.machine.accept(self)
-        self.ask(((b"HELLO", b"%d" % self.resp), self.must), ((b"SELECT", b"%d" % PROXIED_AT), self.must))
+        hello = b"HELLO", b"%d" % self.resp, b"AUTH", b"default", b"any"
+        self.ask((hello, self.must), ((b"SELECT", b"%d" % PROXIED_DATABASE), self.must))
         self.begin()
 
     def must(self, reply: object) -> None:
         if isinstance(reply, Error):
             raise Violation(f"a client of the proxy gets {reply!r:.120}")
 
+    def take_push(self, value: Any, is_push: bool) -> bool:
+        # After an error that it may get, it begins anew.
+        if isinstance(value, Error) and self.machine.excuses(value, self._heard_at):
+            self.world.count("proxied_error")
+            link, self.link = self.link, None
+            self.readers.clear()
+            self._buffer.clear()
+            link.post()
+            return True
+        return super().take_push(value, is_push)
+
 
 class ProxiedSubscriber(_Proxied, Subscriber):
-    """Gets each confirmed message once and in order, or is closed."""
+    """Gets each confirmed message once and in order. It is closed only if the next master may lack one."""
 
     def on_closed(self, link: Link) -> None:
+        if link is self.link and is_undisturbed(self.world) and "restart_master" not in self.world.plan.faults:
+            raise Violation("the proxy has closed a subscriber, although no replica has missed a message")
         self.world.count("proxied_subscriber_closed")
         Pushed.on_closed(self, link)
 
@@ -159,15 +221,20 @@ class ProxiedWriter(_Proxied):
     def __init__(self, world: World, id: int, messages: Messages) -> None:
         super().__init__(world, id, messages)
         self.resp = self.random.choice((2, 3))
-        self._key, self._list = b"proxied %d" % id, b"proxied list %d" % id
+        self._key = self._list = b""
         self._count = 0
 
+    def begin(self) -> None:
+        self._key, self._count = b"proxied %d.%d" % (self.id, self.connection), 0
+        self._list = self._key + b" list"
+
     def on_closed(self, link: Link) -> None:
-        raise Violation("the proxy has closed a client that only reads and writes")
+        if link is self.link:
+            raise Violation("the proxy has closed a client that only reads and writes")
 
     def step(self) -> None:
         kinds = self._incr, self._read, self._script, self._pop, self._around, self._transaction, self._watched
-        rare = self._mimic, self._fickle, self._empty, self._spoiled
+        rare = self._mimic, self._fickle, self._empty, self._spoiled, self._long_read
         for _ in range(self.random.choice((1, 1, 2, 5))):
             self.random.choice(kinds + rare)()
 
@@ -190,7 +257,7 @@ class ProxiedWriter(_Proxied):
     def _mimic(self) -> None:
         def take(reply: bytes) -> None:
             self._count += 1
-            self._expect(b"NOTDONE %d" % self._count, reply)
+            self._expect(b"MOVED %d" % self._count, reply)
 
         self.ask(((b"EVAL", MIMIC, b"1", self._key), take))
 
@@ -223,6 +290,16 @@ class ProxiedWriter(_Proxied):
             ((b"DEL", self._list), partial(self._expect, 1)),
         )
 
+    def _long_read(self) -> None:
+        # The driver answers CLIENT, so the step is cut behind it.
+        self.ask(
+            ((b"RPUSH", self._list, b"x"), partial(self._expect, 1)),
+            ((b"KEYS", self._list), partial(self._expect, [self._list])),
+            ((b"WAIT", b"0", b"0"), self.must),
+            ((b"CLIENT", b"GETNAME"), partial(self._expect, None)),
+            ((b"DEL", self._list), partial(self._expect, 1)),
+        )
+
     def _transaction(self, take: Reader | None = None) -> None:
         queued = partial(self._expect, "QUEUED")
         self.ask(
@@ -242,11 +319,50 @@ class ProxiedWriter(_Proxied):
         self._transaction(partial(self._expect, None))
 
 
-def proxied_clients(world: World, first_id: int, messages: Messages) -> list[Pushed]:
-    """Return the clients of a plan with a proxy."""
+class ProxiedClient(Client):
+    """A client of the history that connects to the proxy, and never loses its patience."""
+
+    machine: ProxyMachine
+    _may_be_closed = False
+
+    def _connect(self) -> None:
+        self.resp, self._may_be_closed = 2, False
+        self.link = self.machine.accept(self)
+        self.connection += 1
+        self.buffer.clear()
+
+    def _answered(self, request: Request, reply: object) -> None:
+        if not isinstance(reply, Error) or not self.machine.excuses(reply, request.asked):
+            return super()._answered(request, reply)
+        self.world.count("proxied_error")
+        request.failed = reply.startswith((b"TRYAGAIN ", b"CLUSTERDOWN "))
+        self.leaving = self._may_be_closed = True
+
+    def _may_be(self, request: Request, word: bytes, reply: bytes) -> bool:
+        return False
+
+    def on_closed(self, link: Link) -> None:
+        if link is self.link:
+            if not self._may_be_closed:
+                raise Violation("the proxy has closed a client that only reads and writes")
+            self._leave(closed=True)
+
+    def _on_timeout(self, batch: int) -> None:
+        if batch == self.batch and self.asked:
+            if self.world.is_settled(self.world.now - STUCK_US) and self.asked[0].asked < self.world.now - STUCK_US:
+                raise Violation(f"client {self.id} of the proxy gets no reply, although nothing has failed for long")
+            self.world.after(STUCK_US, self._on_timeout, batch)
+
+    def turn_to(self, node: int) -> None:
+        pass
+
+
+def proxied_clients(world: World, first_id: int, messages: Messages) -> tuple[Client, list[Pushed]]:
+    """Return the clients of a plan with a proxy: that of the history, and the others."""
     kinds = ProxiedWriter, ProxiedWriter, ProxiedSubscriber, ProxiedSubscriber
     clients = [kind(world, id, messages) for id, kind in enumerate(kinds, first_id)]
-    machine = ProxyMachine(world, first_id)
+    recorded, machine = ProxiedClient(world, world.plan.clients), ProxyMachine(world, first_id)
+    recorded.machine = machine
     for client in clients:
         client.machine = machine
-    return [*clients]
+    return recorded, [*clients]

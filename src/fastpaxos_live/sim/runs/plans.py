@@ -668,7 +668,14 @@ def pushes_plan(random: Draws) -> Plan:
 @by_name
 def proxy_plan(random: Draws) -> Plan:
     """Draw a plan with pushes in which further clients use a proxy, and so must notice no fault."""
-    return replace(pushes_plan(random), proxy=True, sessions=0.0)
+    plan = pushes_plan(random)
+    return replace(
+        plan, proxy=True, sessions=0.0,  # the clients of sessions would flush the keys of the others
+        clients=max(plan.clients, 1), proxy_is_hasty=random["proxy_is_hasty"].random() < 0.2,
+        proxy_breaks_us=random["proxy_breaks_us"].choice((0, 30_000, 200_000)),
+        outcomes_max=random["outcomes_max"].choice((1, 2, *[plan.outcomes_max] * 3)),
+        outcomes_bytes_max=random["outcomes_bytes_max"].choice((20, *[plan.outcomes_bytes_max] * 4)),
+        snapshot_us=random["snapshot_us"].choice((0, 0, 300_000)))
 
 
 @by_name

@@ -177,7 +177,8 @@ class Simulation:
         if self.plan.operators_us:
             self.pushed += operator_clients(self, len(self.clients) + len(self.pushed) + 1, self.messages)
         if self.plan.proxy:
-            self.pushed += proxied_clients(self, len(self.clients) + len(self.pushed) + 1, self.messages)
+            recorded, others = proxied_clients(self, len(self.clients) + len(self.pushed) + 1, self.messages)
+            self.clients[recorded.id - 1], self.pushed = recorded, self.pushed + others
         self.faults = Schedule(self, takes)
         self.note_fault: Callable[[str, str], None] = self.faults.note
 
@@ -483,10 +484,6 @@ class Simulation:
         return f"the upgrade is not finished at replica {master.id}"
 
     def _check_answers(self) -> None:
-        if self.plan.proxy:  # the model knows no request of the proxy's making; its clients know their replies
-            for client in self.pushed:
-                client.check()
-            return
         # The replay of the log decides; the search is a second opinion, if it finishes.
         log, history = self._applied_log(), list(possible(self.history))
         self._offsets = log.model.offsets
