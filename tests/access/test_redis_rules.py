@@ -28,6 +28,8 @@ POWERS = {
     "fpl.member|cell": [["CONFIG GET a"]],
     "fpl.member|change": [[REPLICAOF, "SYNC", "FAILOVER", "CLUSTER MEET host 1", "CLUSTER FORGET id"]],
     "fpl.member|list": [["CLUSTER NODES"], ["ROLE"]],
+    "fpl.proxy|bind": [[]],  # it changes only its own connection
+    "fpl.proxy|settle": [[]],  # the secret id of a connection is the right to its replies
     "fpl.proxy|master": [["CLUSTER NODES"], ["ROLE"]],
     "fpl.proxy|resume": [["SUBSCRIBE c"], ["PSUBSCRIBE c"], ["SSUBSCRIBE c"]],
     "fpl.stopchanges": [[SETTING]],

@@ -11,7 +11,7 @@ from tests.kit import ROOT
 from tests.releases import interface
 from tests.releases.recorded import shown
 
-BREAKS: dict[str, str] = {}
+BREAKS: dict[str, str] = {"default fastpaxos-live proxy --wait 30.0": "`--wait 30`"}
 """Each line of the record that is broken on purpose, with words of its step under "Before you upgrade"."""
 
 

@@ -77,7 +77,7 @@ def test_defaults(tmp_path: Path) -> None:
 DECIDED_BY_OTHERS = {  # the data directory, and tests
     "disk_id", "segment_bytes", "silence_us", "work_max", "apply_work_max", "fetch_bytes", "replay_work_max",
     "level_max", "level_stored", "interpreter", "founding", "eviction", "relief_bytes", "meanwhile_bytes",
-    "long_frame_bytes", "logs_futile", "witness", "places_max",
+    "long_frame_bytes", "logs_futile", "witness", "places_max", "outcomes_max", "outcomes_bytes_max",
 }  # fmt: skip
 
 

@@ -232,6 +232,8 @@ cdef class Link:
             count += 1
             if kind != READ and kind in (WRITE, EXEC, POP, ONCE):
                 writes = count
+            elif kind == RESET or kind == STATE and self.is_anonymous:
+                break   # a cut must not discard a login, and then hold later requests to a stranger's limits
         if not count:
             return False
         self.step, self.done, self.step_bytes, self.is_writing = count, 0, size, writes > 0

@@ -88,7 +88,8 @@ def test_transactions_that_change_a_long_value_share_log_entries(core: str) -> N
 def test_results_for_the_same_key_share_log_entries(core: str) -> None:
     before = "1 SADD few 1; 40 SADD large " + " ".join(f"{{n}}.{n}" for n in range(200))
     assert entries(core, before, "20 SINTERSTORE into few large") == 1
-    assert entries(core, before, "3 SUNIONSTORE few large, SINTERSTORE into few large") > 1
+    assert entries(core, before, "6 SUNIONSTORE other large, SINTERSTORE into few large") == 1
+    assert entries(core, before, "6 SUNIONSTORE few large, SINTERSTORE into few large") > 1
 
 
 @pytest.mark.parametrize("core", ["cython", "python"])

@@ -154,7 +154,7 @@ BAD = {
     "half a part": parts(2 * THEN, SET, SET[:-1]),
     "a count that is too high": parts(1 << 3 * PARTS_COUNT_BITS | THEN, SET),
     "parts with a key": parts(THEN, SET, key=b"a"),
-    "parts with unknown flags": parts(THEN, SET, flags=2),
+    "parts with unknown flags": parts(THEN, SET, flags=4),
     "a test among the operations": parts(2 * THEN, TEST, SET),
     "an operation among the tests": parts(1 | THEN, GET, SET),
     "a test that is unknown": parts(1, op_encode(OP_TEST, TEST_FLAGS + 1, 0, [(b"key", b"value")])),
