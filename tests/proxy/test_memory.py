@@ -58,3 +58,13 @@ def test_many_loaders_take_turns(small, requests):
 
     with ThreadPoolExecutor(20) as threads:
         assert [*threads.map(load, range(20))] == [{b"+"}] * 20
+
+
+def test_clients_that_do_not_read_hold_up_no_other(alone):
+    alone.client(1).set("unread", bytes(100_000))
+    with proxy_to(alone.addresses(), "--memory", str(4 * MEMORY)) as proxy, ExitStack() as stack:
+        *deaf, sound = [stack.enter_context(Connection(proxy.port)) for _ in range(71)]
+        for client in deaf:
+            client.send(request(b"GET", b"unread") * 1000)
+        # With a quarter of a second for each of the others, these would take minutes.
+        assert {sound.ask(b"SET", b"sound", bytes(20_000)) for _ in range(200)} == {b"+OK\r\n"}

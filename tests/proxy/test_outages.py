@@ -1,11 +1,12 @@
 """What the clients of a proxy get while the cell has no majority, and while the proxy stops."""
 
+import signal
 import socket
 
 import pytest
 import redis
 from tests.kit.proxies import Connection, proxy_to
-from tests.proxy.test_failovers import plain
+from tests.proxy.test_failovers import plain, strike
 
 from fastpaxos_live.testing import HOST, WAIT_S, Cell, request, wait_until
 
@@ -71,3 +72,35 @@ def test_a_stop_during_a_failover_answers_each_write(tmp_path):
         cell.resume(master)
         for client in clients:
             client.close()
+
+
+@pytest.mark.long
+def test_a_hand_over_loses_no_value_that_its_client_has_not_read_for_seconds(tmp_path):
+    with Cell(tmp_path) as cell, proxy_to(cell.addresses(), "--wait", "1") as proxy, Connection(proxy.port) as slow:
+        direct, keys, value = plain(proxy.port), [b"%d" % n for n in range(12)], bytes(1 << 20)
+        for key in keys:
+            direct.set(key, value)
+        slow.send(b"".join(request(b"GETDEL", key) for key in keys))
+        assert direct.blpop("nothing", 1.4) is None
+        strike(cell, "hand-over")
+        assert [len(slow.reply()) for _ in keys] == [len(b"$1048576\r\n\r\n") + len(value)] * len(keys)
+
+
+@pytest.mark.parametrize("mode", [b"ALL", pytest.param(b"WRITE", marks=pytest.mark.long)])
+def test_a_pause_of_the_clients_is_no_outage(tmp_path, mode):
+    with Cell(tmp_path, 1) as cell, proxy_to(cell.addresses(), "--wait", "1") as proxy:
+        with Connection(proxy.port) as connection:
+            assert connection.ask(b"CLIENT", b"PAUSE", b"2000", mode) == b"+OK\r\n"
+            assert connection.ask(b"INCR", b"n") == b":1\r\n"
+
+
+@pytest.mark.long
+def test_a_stall_of_the_proxy_is_no_outage(alone):
+    direct = alone.client(1)
+    with proxy_to(alone.addresses(), "--wait", "2") as proxy, Connection(proxy.port) as worker:
+        worker.send(request(b"BLPOP", b"stalled jobs", b"0"))
+        wait_until(lambda: alone.info(1)["blocked_clients"], "the wait")
+        proxy.send_signal(signal.SIGSTOP)
+        assert direct.blpop("nothing", 2.6) is None
+        proxy.send_signal(signal.SIGCONT)
+        assert plain(proxy.port).rpush("stalled jobs", "job") and b"job" in worker.reply()

@@ -281,3 +281,12 @@ def test_no_cache_stays_stale(alone, wired):
         while connection.reply() != b"$1\r\n1\r\n":
             pass
         assert [connection.reply(), connection.ask(b"PING")] == [b"+OK\r\n", b">2\r\n$10\r\ninvalidate\r\n_\r\n"]
+
+
+@pytest.mark.parametrize("first", [(b"CLIENT", b"SETNAME", b"leaving"), (b"INFO",), (b"PING",)])
+def test_the_writes_of_a_client_that_leaves_at_once_are_done(alone, proxy, first):
+    direct = alone.client(1)
+    direct.delete("left")
+    with Connection(proxy.port) as leaving:
+        leaving.send(request(*first) + request(b"RPUSH", b"left", b"x") * 1000 + request(b"BLPOP", b"left", b"0"))
+    wait_until(lambda: direct.llen("left") >= 999, "the writes")

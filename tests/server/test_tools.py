@@ -248,6 +248,13 @@ def test_a_monitor_sees_the_commands_of_sessions(served: Served, sent, shown) ->
     assert " ; ".join(line.split("] ")[1].replace('"', "") for line in lines) == shown
 
 
+def test_a_monitor_sees_a_queued_session_as_it_is(served: Served) -> None:
+    monitor, client = at_master(served), at_master(served)
+    assert monitor.ask("MONITOR") == OK
+    client.ask("MULTI ; FPL.SESSION 1 1 ; DISCARD ; PING")
+    assert monitor.read().endswith(b'"PING"\r\n')
+
+
 def test_a_monitor_keeps_its_protocol_when_it_subscribes(served: Served) -> None:
     monitor = at_master(served)
     assert monitor.ask("HELLO 3 ; MONITOR").endswith(OK)

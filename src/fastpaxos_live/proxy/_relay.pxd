@@ -18,6 +18,7 @@ cdef class Port:
     cdef readonly Relay relay
     cdef public bint is_connected
     cdef public bint is_touched
+    cdef public bint is_readable     # the driver knows of bytes that it has not read
     cdef readonly bint has_ended     # nothing more arrives
     cdef readonly bint is_finished   # nothing follows the present output
     cdef readonly bint is_closed

@@ -31,6 +31,7 @@ class End:
     has_ended: bool  # nothing more arrives
     is_finished: bool  # the driver ends the output once it is sent, but goes on reading
     is_closed: bool
+    is_readable: bool  # the driver knows of bytes that it has not read
     socket: Any  # the driver's
     reason: str | None  # why the driver has closed it, if it knows
 
@@ -73,12 +74,13 @@ class Link:
     is_raw: bool  # all bytes pass in both directions
     takes_pushes: bool  # a push of Redis counts as a reply
     drops_parcels: bool
+    is_dismissed: bool  # no further request of it begins
     # Its step.
     step: int  # how many of the first requests are in flight
     done: int  # how many have had their replies
     number: int  # of the last one that writes
     since: int  # an instance up to which it has done nothing
-    sent_at: int  # in ticks
+    sent_at: int  # the tick at which its first request was first sent, or the last reply came
     is_writing: bool
     is_cut: bool  # its other requests have not begun
     is_waiting: bool  # the master has said that it blocks
@@ -115,6 +117,9 @@ class Link:
 
     def answer(self, reply: bytes) -> None:
         """Reply to the first request."""
+
+    def is_needed(self) -> bool:
+        """Return whether the client is there, or has left writes behind."""
 
     def abandon(self) -> None:
         """Let the other requests of the step count as not sent."""

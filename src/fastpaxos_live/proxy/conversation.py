@@ -11,7 +11,8 @@
 | OPENING   | the first byte of the reply to MONITOR or SYNC  | RAW, or SERVING after an error                 |
 | RAW       | the end of either connection                    | the client is closed                           |
 
-A broken connection leads to APART. A client that is closed is GONE as soon as it has no open step.
+A broken connection leads to APART. A client that is closed is GONE as soon as it has no open step, and no write that
+it has sent before it left.
 """
 
 from collections import Counter, deque
@@ -157,7 +158,7 @@ class Conversation:
         is_open = link.step and link.is_writing if self._trouble is None else self._trouble.open
         if self.phase is Phase.GONE:
             return None
-        if link.client.is_closed and not is_open:
+        if not link.is_needed() and not is_open:
             return self._part()
         try:
             match self.phase:
@@ -184,6 +185,7 @@ class Conversation:
     def end(self, reason: str = "") -> None:
         """Close the client at once."""
         self._count_closed(reason)
+        self.link.is_dismissed = True
         self.link.client.abort()
 
     def close(self) -> None:
@@ -239,7 +241,7 @@ class Conversation:
     # --- trouble
     def _troubled(self) -> _Trouble:
         if self._trouble is None:
-            self._trouble, self._shared.troubled[self] = _Trouble(self._shared.runtime.now()), None
+            self._trouble, self._shared.troubled[self] = _Trouble(self._shared.master.now()), None
         return self._trouble
 
     def _calm(self) -> None:
@@ -287,16 +289,14 @@ class Conversation:
     def _check_time(self) -> None:
         # Raises _Closed or _Broken, unless the client may go on waiting.
         link, trouble, master, options = self.link, self._trouble, self._shared.master, self._shared.options
-        now, silent_s = self._shared.runtime.now(), master.silent_s()
+        now, silent_s = master.now(), master.silent_s()
         is_over = max(silent_s, now - trouble.began if trouble else 0) > options.wait_s
         age_s = (link.relay.ticks - link.sent_at) * TICK_S
-        if trouble is not None:  # a client that has waited for much longer has time for a failover, too
-            is_outage = age_s < options.outcome_s + 1 or now > trouble.began + FAILOVER_S
-        else:
-            is_excused = master.is_alone or now < master.excused_at + 2 * FAILOVER_S or link.is_congested()
-            is_outage = silent_s > 2 * FAILOVER_S and not is_excused
+        is_outage = silent_s > 2 * FAILOVER_S and not (master.is_alone or now < master.excused_at + 2 * FAILOVER_S)
+        if trouble is not None:  # a hand-over is shorter than a tick; a patient client has time for a failover, too
+            is_outage |= now > trouble.began + (TICK_S if age_s < options.outcome_s + 1 else FAILOVER_S)
         may_write = link.step and link.is_writing and link.kind() != kinds.POP
-        is_late = may_write and is_outage and age_s >= options.outcome_s
+        is_late = may_write and is_outage and age_s >= options.outcome_s and not link.is_congested()
         if trouble is None:
             if link.server is not None and (is_over or is_late):
                 link.server.reason = MOVED
@@ -432,7 +432,7 @@ class Conversation:
         if link.client.has_ended:
             if link.kind() is None or trouble.ids is not None:  # a request must not wait for a client that may be gone
                 raise _Closed
-            is_late = trouble.is_move or self._shared.runtime.now() > trouble.began + LATE_S
+            is_late = trouble.is_move or self._shared.master.now() > trouble.began + LATE_S
             if is_late and not self._shared.is_stopping and _WRITING & {*link.all_kinds()}:
                 self._refuse(GIVEN_UP, "")  # it may have sent newer writes elsewhere
         stages = self._binding(link.is_watching)

@@ -18,6 +18,7 @@ cdef class Link:
     cdef readonly size_t buffered
     # Set by Python.
     cdef public bint is_bound, must_bind, is_eager, is_anonymous, is_stranger, is_raw, takes_pushes, drops_parcels
+    cdef public bint is_dismissed
     cdef public uint64_t muted
     cdef public bytes position
     # Its requests.
@@ -35,7 +36,7 @@ cdef class Link:
     cdef size_t unfed           # the last of these, which the connection has not taken yet
     cdef uint32_t limit         # of the next one's requests
     cdef readonly bint is_cut
-    cdef bint follows_cut
+    cdef bint follows_cut, is_repeat
     # Its transaction, as the replies have shown it.
     cdef readonly bint is_watching, is_queueing, is_aborted, has_state, has_once
     cdef readonly uint32_t queued
@@ -85,13 +86,24 @@ cdef class Link:
         if self.step:
             if self.client.has_ended and not server.is_finished and not self.unfed and self.may_hang_up():
                 server.finish()
-            return self.is_writing or not self.client.is_closed
+            return self.is_writing or not self.client.is_closed or self.is_needed()
         self.parse()
-        if self.client.is_closed or server.is_finished or not self.count() and self.client.has_ended:
+        if server.is_finished or self.client.has_ended and not (self.count() and self.is_needed()):
             return False
         if self.must_bind and not self.is_queueing:
             return False
         return not self.count() or self.client.is_congested() or self.begin_step()
+
+    cpdef bint is_needed(self) except -1:
+        # A client may send writes and leave at once. But nothing is popped for it then.
+        cdef uint32_t i
+        if not self.client.is_closed or self.is_dismissed:
+            return not self.client.is_closed
+        self.parse()
+        for i in range(self.count()):
+            if self.request(i).kind in (WRITE, ONCE, EXEC, WAIT, POP):
+                return self.request(i).kind not in (WAIT, POP)
+        return False
 
     cdef inline bint may_hang_up(self) noexcept:
         # A request must not wait for a client that may be gone. But the requests behind it still need the connection.
@@ -126,6 +138,8 @@ cdef class Link:
         if not is_short or self.relay.favoured is self:   # Python closes one that is excessive
             return 0 if end is self.client and self.is_excessive() else ANY_BYTES
         if size >= SMALL_BYTES and not self.is_stranger:
+            if not end.is_readable:   # so the driver finds out when it needs a turn
+                return 1
             self.relay.starving[self] = None
             if self.relay.favoured is None:
                 relay_favour_next(self.relay)
@@ -149,6 +163,8 @@ cdef class Link:
             relay.active.append(self)
         if relay.favoured is self and needed < SMALL_BYTES or relay.starving and not relay_is_short(relay):
             relay_favour_next(relay)
+        elif relay.favoured is self and not (client.is_readable or server is not None and server.is_readable):
+            relay_take_turns(relay)
         if not client.had_room and client.room():   # the driver finds out by itself when the room is gone
             client.touch()
         if server is not None and not server.had_room and server.room():
@@ -214,6 +230,7 @@ cdef class Link:
         self.parsed -= size
         self.answered += count
         self.relay.requests += count
+        self.sent_at, self.is_repeat = self.relay.ticks, False
         if self.step:
             self.step, self.done, self.step_bytes = self.step - count, self.done + count, self.step_bytes - size
             self.unfed, self.is_waiting = u64_min(self.unfed, self.step_bytes), False
@@ -237,7 +254,9 @@ cdef class Link:
         if not count:
             return False
         self.step, self.done, self.step_bytes, self.is_writing = count, 0, size, writes > 0
-        self.since, self.sent_at, self.follows_cut = self.relay.since, self.relay.ticks, False
+        if not self.is_repeat:
+            self.sent_at, self.is_repeat = self.relay.ticks, True
+        self.since, self.follows_cut = self.relay.since, False
         self.limit = u64_min(2 * self.limit, STEP_REQUESTS)
         if writes:
             self.add_head(writes)
@@ -426,7 +445,7 @@ cdef class Link:
         buf_add(&input, self.client.first() + size, buf_size(&self.client.input) - size)
         buf_free(&self.client.input)
         self.client.input, self.parsed = input, self.parsed + len(request) - size
-        self.request(0)[0] = Request(len(request), kind)
+        self.request(0)[0], self.is_repeat = Request(len(request), kind), False
 
     def send_queue(self):
         self.server.add(self.queue.data, buf_size(&self.queue))

@@ -48,7 +48,8 @@ class Master:
         self._runtime, self._dial, self._login, self._on_move = runtime, dial, login, on_move
         self.address: Address | None = None  # of the last one
         self.is_there = Event()  # it is connected, and has not said that it is no master any more
-        self.confirmed_at = runtime.now()
+        self._awake_at, self._stalled_s = runtime.now(), 0.0
+        self.confirmed_at = self.now()
         self.excused_at = -inf  # when a replica last said that the master is in a long step
         self.is_alone = False  # no other replica could take its place
         self.moves = 0
@@ -100,27 +101,25 @@ class Master:
         requests, has_answered, question = self._login(), False, [b"FPL.PROXY", b"MASTER", b"%d" % LEVEL_STEPS]
         while True:
             end.write(b"".join(encode(*words) for words in [*requests, question]))
-            replies, has_news, left_s = list[bytes](), False, SILENT_S
+            replies, has_news, until = list[bytes](), False, self.now() + SILENT_S
             while len(replies) <= len(requests):
                 if (value := end.take()) == MASTER_PUSH:
                     has_news = True
                 elif value is not None:
                     replies.append(value)
-                elif end.has_ended or left_s <= 0:
+                elif end.has_ended or self.now() >= until:
                     self.problems[address] = end.reason or "it does not answer"
                     return has_answered
                 else:
                     changed.clear()
-                    began = self._runtime.now()
                     await changed.wait(ASK_S)
-                    left_s -= min(ASK_S, self._runtime.now() - began)  # the rest was a stall of the proxy itself
             if len(question) > 2 and replies[-1].startswith(b"-ERR wrong number of arguments"):  # release 0.8.0
                 del question[2:]
                 continue
             if not self._take(address, replies):
                 return has_answered
             has_answered = True
-            requests, is_urgent = [], not self.is_there.is_set and self._runtime.now() < self.confirmed_at + 2
+            requests, is_urgent = [], not self.is_there.is_set and self.now() < self.confirmed_at + 2
             changed.clear()
             if not has_news and end.take() is None:
                 await changed.wait(HURRY_S if is_urgent else ASK_S)
@@ -148,12 +147,12 @@ class Master:
         self.refusals.pop(address, None)
         self._members[address] = name, members.get(name)
         self._terms[address] = term, int(applied)
-        self.excused_at = self._runtime.now() if int(is_excused) else self.excused_at
+        self.excused_at = self.now() if int(is_excused) else self.excused_at
         self._note(address, int(epoch))
         known = {self._members.get(given) for given in self._given}
         others = [member for name, member in members.items() if (name, member) not in known]
         if address == self.address and int(epoch):
-            self.confirmed_at, self.is_alone = self._runtime.now(), len(members) == 1
+            self.confirmed_at, self.is_alone = self.now(), len(members) == 1
             self._follow(others)
         elif not self.is_there.is_set and not self._untried:  # a follower's list may be outdated, so it only adds
             self._follow([*self._tasks, *others])
@@ -186,7 +185,7 @@ class Master:
             return
         if (best, self._epochs[best]) != (self.address, self._epoch):  # its machine may have restarted in silence
             self.moves += self.address is not None
-            self.address, self._epoch, self.confirmed_at = best, self._epochs[best], self._runtime.now()
+            self.address, self._epoch, self.confirmed_at = best, self._epochs[best], self.now()
             self._runtime.log.info("the master is", address=str(best), epoch=self._epochs[best])
             self._on_move()
         self.is_there.set()
@@ -197,4 +196,10 @@ class Master:
 
     def silent_s(self) -> float:
         """Return for how long no master has answered."""
-        return self._runtime.now() - self.confirmed_at
+        return self.now() - self.confirmed_at
+
+    def now(self) -> float:
+        """Return the time without the proxy's own stalls, which are no fault of the cell. It is read at each tick."""
+        now = self._runtime.now()
+        self._awake_at, self._stalled_s = now, self._stalled_s + max(0, now - self._awake_at - 2 * ASK_S)
+        return now - self._stalled_s

@@ -39,6 +39,12 @@ cdef int relay_favour_next(Relay relay) except -1:
     return 0
 
 
+cdef int relay_take_turns(Relay relay) except -1:
+    if relay.starving and relay.bytes < relay.bytes_max // 4 * 3:   # above that, the favoured one must finish first
+        relay_favour_next(relay)
+    return 0
+
+
 cdef class Relay:
     def __init__(self, size_t bytes_max, size_t value_bytes_max, on_touch):
         self.touched, self.active, self.starving, self.on_touch = [], [], {}, on_touch
@@ -55,5 +61,4 @@ cdef class Relay:
                 self.active.append(link)
             else:
                 link.is_active = False
-        if self.starving and self.bytes < self.bytes_max // 4 * 3:   # above that, the favoured one must finish first
-            relay_favour_next(self)
+        relay_take_turns(self)

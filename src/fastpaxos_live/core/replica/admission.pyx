@@ -610,13 +610,24 @@ cdef inline void replica_force_entry(ReplicaState *replica) noexcept nogil:
 
 
 cdef bint replica_refuse_overdue(ReplicaState *replica, Client *c) noexcept nogil:
-    return replica_refuse(replica, c, replica_overdue_error(replica, c))
+    if not c.is_bound or not replica_is_stuck(replica):
+        return replica_refuse(replica, c, replica_overdue_error(replica, c))
+    # In an outage a proxy has its own deadlines. It learns of one from the end of its connection.
+    if c.waiter != NULL:
+        return request_park(replica, c, WAITS_TURN)
+    if connection_quiet(c):   # else its replies give it a turn
+        replica_close(replica, c, CLOSED)
+    return False
+
+
+cdef inline bint replica_is_stuck(ReplicaState *replica) noexcept nogil:
+    return replica.is_stalled or replica.deadlines.outage_at or not log_serving(&replica.log)
 
 
 cdef const char *replica_overdue_error(ReplicaState *replica, const Client *c) noexcept nogil:
     if c.request.needs & NEEDS_LONG_STEP:
         return REPLY_ERR_NO_LONG_STEP
-    if replica.is_stalled or replica.deadlines.outage_at or not log_serving(&replica.log):
+    if replica_is_stuck(replica):
         # A stalled log is the first reason to name, since slot moves and eviction wait for the log, too.
         return ERR_NOT_DONE[deadline_reason_for(replica, c)]
     if replica.clustering.is_alert:

@@ -25,7 +25,9 @@ cdef bint client_pause_takes(ReplicaState *replica, Client *c) noexcept nogil:
     if c.request.needs & NEEDS_OUTCOME and c.transaction != TRANSACTION_OUTSIDE:
         return False   # it is under way
     if replica.postponing.mode == PAUSE_ALL:
-        is_taken = not client_is_malformed(c)
+        # A proxy would take the silence for an outage.
+        is_taken = not client_is_malformed(c) and not (
+            c.request.command and resp_is_long(&resp_commands[c.request.command - 1].name, b"FPL.PROXY"))
     else:
         is_taken = c.request.kind <= RESP_WRITE and client_pause_may_write(request_op(c))
     if is_taken:

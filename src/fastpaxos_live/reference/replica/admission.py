@@ -597,12 +597,22 @@ class Admission:
         self.batches.open.force |= not self.batches.holds_time()
 
     def refuse_overdue(self, client: Client) -> bool:
-        return self.refuse(client, self._overdue_error(client))
+        if client.step is None or not self._is_stuck():
+            return self.refuse(client, self._overdue_error(client))
+        # In an outage a proxy has its own deadlines. It learns of one from the end of its connection.
+        if client.waiter is not None:
+            return self.scheduler.park(client, WAITS_TURN)
+        if machine.connection_quiet(client):  # otherwise its outstanding replies wake the client later
+            self.replies.close(client, CLOSED)
+        return False
+
+    def _is_stuck(self) -> bool:
+        return self.batches.is_stalled or self.deadlines.outage_at > 0 or not self.log.serving()
 
     def _overdue_error(self, client: Client) -> bytes:
         if client.needs & NEEDS_LONG_STEP:
             return ERR_NO_LONG_STEP
-        if self.batches.is_stalled or self.deadlines.outage_at or not self.log.serving():
+        if self._is_stuck():
             # A stalled log is the first reason to name, since slot moves and eviction wait for the log, too.
             return ERR_NOT_DONE[self.deadlines.reason_for(client)]
         if self.clustering.is_alert():

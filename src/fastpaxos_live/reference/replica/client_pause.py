@@ -38,7 +38,8 @@ class Postponing:
         if client.needs & NEEDS_OUTCOME and client.transaction != machine.TRANSACTION_OUTSIDE:
             return False  # it is under way
         if self.mode == PAUSE_ALL:
-            is_taken = not is_malformed(client)
+            # A proxy would take the silence for an outage.
+            is_taken = not is_malformed(client) and client.command != "fpl.proxy"
         else:
             is_taken = client.kind in (READ, WRITE) and any(map(_may_write, op_parts(client.data)))
         if is_taken:

@@ -121,10 +121,12 @@ cdef class ProxyEdge:
             self.send_output(one)
         if one.port.is_closed or not events & (EPOLLIN | EPOLLERR | EPOLLHUP):
             return 0
+        one.port.is_readable = True
         room = one.port.room()
         if not room and not (one.port.has_ended and events & (EPOLLERR | EPOLLHUP)):   # since this event was reported
             return self.send_output(one)
         size = FAILED if one.port.has_ended else one.read(self.chunk, room)
+        one.port.is_readable = False
         if size > 0:
             one.port.received(self.chunk, size)
         elif size == 0:

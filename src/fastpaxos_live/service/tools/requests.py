@@ -1,6 +1,5 @@
 """Requests as tools may see them: without those that were refused, and without secrets."""
 
-from ...request_keys import parts
 from ...spec.commands import COMMANDS
 
 REDACTED = b"(redacted)"
@@ -27,18 +26,17 @@ def is_refusal(error: bytes) -> bool:
 
 def unwrapped(args: list[bytes]) -> list[list[bytes]]:
     """Return a request that was accepted as the requests that a client of Redis would have sent for it."""
-    if args[0].lower() == b"fpl.session" and args[1][:1].isdigit():
+    if args[0].lower() == b"fpl.session" and len(args) > 3 and args[1][:1].isdigit():
         args = args[3:]
     if args[0].lower() != b"fpl.multiop":
         return [args]
     found, at = [], 1
-    for part in parts(args):
-        if args[at].upper() != b"THEN":  # Redis has no such tests
-            return [args]
-        found.append([*part])
-        at += 2 + len(part)
-    is_pipelined = at < len(args)
-    return [args] if not found else found if is_pipelined else [[b"MULTI"], *found, [b"EXEC"]]
+    while at + 2 < len(args) and args[at].upper() == b"THEN" and args[at + 1].isdigit():
+        found.append(args[at + 2 : (at := at + 2 + int(args[at + 1]))])
+    rest = [word.upper() for word in args[at:]]
+    if not found or not all(found) or rest not in ([], [b"PIPELINED"]):  # Redis has no such tests
+        return [args]
+    return found if rest else [[b"MULTI"], *found, [b"EXEC"]]
 
 
 def redacted(name: str, args: list[bytes]) -> list[bytes]:

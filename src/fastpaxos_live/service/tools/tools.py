@@ -125,7 +125,7 @@ class Tools:
 
     def _on_tapped(self, request: Tapped, scripted: list[Tapped]) -> None:
         conn, peer, database, in_multi, error, args = request
-        *inner, args = [args] if error else unwrapped(args)
+        *inner, args = [args] if error or in_multi else unwrapped(args)
         name = args[0].lower().decode()
         if not peer and not in_multi:
             self.monitors.end_transaction(conn, is_executed=name == "exec" and not error)
