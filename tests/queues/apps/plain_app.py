@@ -8,11 +8,13 @@ import logging
 import os
 import select
 import sys
+import warnings
 from itertools import count, takewhile
+from urllib.request import Request, urlopen
 
 import common
 
-URL = f"redis://127.0.0.1:{os.environ['CELL']}/0"
+URL = os.environ["URL"]
 
 
 def numbers():
@@ -32,6 +34,28 @@ def run_rq(is_worker):
         SimpleWorker([queue]).work(logging_level="WARNING")
     for number in numbers():
         queue.enqueue(common.do, number)
+
+
+def run_celery(is_worker):
+    from celery import Celery
+
+    app = Celery(broker=URL, backend=URL)
+    task = app.task(name="job")(common.do)
+    if is_worker:
+        warnings.filterwarnings("ignore", "You're running the worker with superuser privileges")
+        app.worker_main(["worker", "--concurrency", "2"])
+    for number in numbers():
+        assert task.delay(number).get() == 2 * number
+
+
+def run_nchan(is_worker):
+    if is_worker:
+        for line in urlopen(Request(URL, headers={"Accept": "text/event-stream"})):
+            if line.startswith(b"data:"):
+                common.do(int(line.removeprefix(b"data:")))
+        sys.exit("the stream has ended")
+    for number in numbers():
+        urlopen(URL, b"%d" % number).close()
 
 
 async def job(number):
