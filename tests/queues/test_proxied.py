@@ -124,7 +124,8 @@ def test_no_error_and_each_job_once(name, tmp_path):
             wait_more()
         printed = producer.communicate(timeout=WAIT_S)[0]
         assert producer.returncode == 0, errors.read_text()
-        wait_done(total := int(printed))
+        for count in range(total := int(printed)):  # a slow worker may need longer than one wait for its backlog
+            wait_done(count + 1)
         assert worker.poll() is None
     assert errors.read_text() == ""
     numbers = [*map(int, done.read_text().split())]
