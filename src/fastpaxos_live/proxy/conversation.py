@@ -134,7 +134,6 @@ class Conversation:
         self._bound_as: Words = []  # the id and the term of the present connection
         self._has_parcels = False  # the present connection
         self._has_served = False
-        self._unconfirmed = 0  # of the names in a request whose first confirmation the client has got
         self._queued: list[tuple[int, Words]] = []  # the requests of the kind STATE in its transaction
         self._breaks = 0, 0  # `Link.answered` at the last break, and their number since it is that
         self._stranger_s = STRANGER_US / 1e6  # left for its login
@@ -203,7 +202,7 @@ class Conversation:
     def _close(self, reason: str = "") -> Phase:
         # The replies so far still leave. An open step is settled all the same, so that it can't take effect later.
         self._count_closed(reason)
-        self.phase, self._stages, self._unconfirmed = Phase.APART, deque(), 0
+        self.phase, self._stages = Phase.APART, deque()
         self.link.is_raw = self.link.is_eager = False
         self.link.drop_requests()
         self.link.attach(None)
@@ -261,8 +260,6 @@ class Conversation:
         if was_working or phase is not Phase.SERVING:
             self._troubled().attempts += 1
             self._troubled().is_move |= self._has_served
-        if self._unconfirmed:
-            raise _Closed("the master was lost among the confirmations of its subscriptions")
         if phase is Phase.SERVING and link.step:
             self._interrupt(is_bound, server.is_finished)
         if phase in (Phase.SERVING, Phase.ASKING):
@@ -585,7 +582,7 @@ class Conversation:
     def _subscribing(self, words: Words, refusal: bytes) -> _Stage:
         # RESUME ends the confirmations, and brings a position after them. `refusal`: it has got that error before.
         self.link.takes_pushes = True
-        return self._stage([words, RESUME], partial(self._confirm, words, self.link.answered, refusal, []))
+        return self._stage([words, RESUME], partial(self._confirm, words, self.link.answered, refusal, [], []))
 
     def _answer(self, reply: bytes) -> bool:
         self.link.answer(reply)
@@ -605,7 +602,9 @@ class Conversation:
         self._stages.append(self._subscribing(words, b"" if reply == OK else reply))
         return True
 
-    def _confirm(self, words: Words, answered: int, refusal: bytes, errors: list[bytes], reply: bytes) -> bool:
+    def _confirm(
+        self, words: Words, answered: int, refusal: bytes, errors: list[bytes], held: list[bytes], reply: bytes
+    ) -> bool:
         link, state = self.link, self._state
         is_first = link.answered == answered
         if is_transient(reply):
@@ -614,18 +613,21 @@ class Conversation:
             if is_first and not errors:
                 errors.append(reply)
                 return False
-            link.takes_pushes, self._unconfirmed = False, 0
+            link.takes_pushes = False
             return not errors or self._answer(errors[0])
-        word, name, _ = map(text_of, elements(reply))
+        word = text_of(elements(reply)[0])
         if refusal and word in kinds.SUBSCRIBING:  # the subscription ends with its connection
             link.answer(refusal)
             raise _Broken
+        held.append(reply)  # until all have come, so that the request can be repeated after a break
         if is_first:
+            if len(held) < (len(words) - 1 or len(state.names[kinds.UNSUBSCRIBING.index(word)])):
+                return False
             link.answer(b"")
-            self._unconfirmed = len(words) - 1 or len(state.names[kinds.UNSUBSCRIBING.index(word)])
-        self._unconfirmed = max(self._unconfirmed - 1, 0)
-        link.client.write(reply)  # as in Redis, also under CLIENT REPLY OFF
-        state.confirm(word, name)
+        for one in held:
+            link.client.write(one)  # as in Redis, also under CLIENT REPLY OFF
+            state.confirm(*map(text_of, elements(one)[:2]))
+        held.clear()
         self._follow_state()
         return False
 

@@ -11,7 +11,7 @@ from ..clients import Clients
 from ..reply import LATER, CommandError, Encoded
 from ..request import Request
 from ..sentinel import Sentinel
-from ..users.access import NO_AUTH, Access
+from ..users.access import Access
 from .pubsub import may_subscribe
 
 _GAP = "NOMESSAGES this replica does not have all messages after that position"
@@ -74,10 +74,8 @@ class ProxyCommands:
     async def fpl_proxy_settle(self, request: Request) -> object:
         """Return how many requests of a step are done, the first one whose reply is kept, and the replies from there.
 
-        The reply is null if that is not known.
+        The reply is null if that is not known. The id is the only right needed: the step may have had the login.
         """
-        if self._access.grant_of(request.client) is None:
-            raise CommandError(NO_AUTH)
         id, term = request.args[2:4]
         identity, _, number = term.rpartition(b".")
         opened, step, since = map(parse_integer, (number, *request.args[4:]))
