@@ -175,11 +175,13 @@ _HARMLESS = {*"""
 _PLAIN_WORD = re.compile(rb"[\w.:+-]{1,99}")
 
 
-def _is_steady(words: list[bytes], *, of_driver: bool = False) -> bool:
+def _is_steady(words: list[bytes], *, of_driver: bool = False, is_interrupted: bool = False) -> bool:
     if (command := command_of(words)) is None:
         return of_driver
     name = command.name.partition("|")[0]
     if name in _VARYING | _BEYOND or name == "xadd" and b"*" in words:
+        return False
+    if is_interrupted and "admin" in command.flags:  # such as PFDEBUG, which gets -UNKNOWN then
         return False
     if "blocking" in command.flags and (name[0] == "b" or b"BLOCK" in map(bytes.upper, words)):
         return False
@@ -194,9 +196,10 @@ class Stock(NamedTuple):
 
 
 @lru_cache(maxsize=2)
-def _stock(number: int) -> Stock:
+def _stock(number: int, is_interrupted: bool) -> Stock:
     def taken(source: Iterable[list[bytes]], count: int, **options: bool) -> list[bytes]:
-        return [request(*words) for words in islice(source, count) if _is_steady(words, **options)]
+        steady = (one for one in islice(source, count) if _is_steady(one, is_interrupted=is_interrupted, **options))
+        return [request(*words) for words in steady]
 
     random = Random(f"stock {number}")
     modules = geo, hashes, hyperloglog, keys, lists, sets, sort, sorted_sets, streams
@@ -299,7 +302,7 @@ class Writer:
         self.dialogue = Dialogue(seed, needs_password(seed))
         self._is_interrupted = is_interrupted
         self._left_out = {*left_out, *(NOT_INTERRUPTED if is_interrupted else ())}
-        self._stock = _stock(seed // SEEDS_PER_STOCK)
+        self._stock = _stock(seed // SEEDS_PER_STOCK, is_interrupted)
         self._clients: list[Client] = []
         self._speaker: Client | None = None
         self._is_hindered = False  # by rights or memory, so any request on data may be refused

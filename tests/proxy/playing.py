@@ -109,6 +109,13 @@ async def take_stats(world: World) -> dict[bytes, bytes]:
     return {name: calls + rest for name, calls, rest in _STATS.findall(info) if not name.startswith(UNCOUNTED)}
 
 
+async def take_keys(world: World, *first: bytes) -> dict[bytes, bytes]:
+    """Return the keys of an outcome, after these requests."""
+    *_, contents = await _administer(world, [*first, _KEYS])
+    lines = contents.partition(b"\r\n")[2][:-2].split(b"\n\t\n")
+    return dict(line.partition(b" = ")[::2] for line in lines if line)
+
+
 async def play(dialogue: Dialogue, world: World, *, with_stats: bool = False) -> Outcome:
     """Empty the cell, and play the dialogue. The caller closes the clients' connections afterwards.
 
@@ -123,10 +130,9 @@ async def play(dialogue: Dialogue, world: World, *, with_stats: bool = False) ->
             stuck_at = number
             break
     stats = await take_stats(world) if with_stats else None
-    *_, contents = await _administer(world, [*dialogue.cleanup * (stuck_at is not None), _KEYS])
-    lines = contents.partition(b"\r\n")[2][:-2].split(b"\n\t\n")
+    keys = await take_keys(world, *dialogue.cleanup * (stuck_at is not None))
     replies = {client: one.whole + [bytes(one.rest)] * bool(one.rest) for client, one in streams.items()}
-    return Outcome(replies, dict(line.partition(b" = ")[::2] for line in lines if line), stats, stuck_at)
+    return Outcome(replies, keys, stats, stuck_at)
 
 
 async def _take(step: Step, world: World, streams: dict[int, Replies]) -> None:
