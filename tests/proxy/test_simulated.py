@@ -6,13 +6,15 @@ their number; a failure says how to repeat it. `pytest -s` shows how often the f
 
 from collections import Counter
 from collections.abc import Iterator, Sequence
+from dataclasses import replace
 from itertools import batched
 from random import Random
 
 import pytest
 from tests.kit.sampling import ALL_CASES
+from tests.proxy import simulated
 from tests.proxy.dialogues import PASSWORD, Dialogue, Expect, Send, dialogue, encoded
-from tests.proxy.playing import Outcome, described, difference
+from tests.proxy.playing import Outcome, described, difference, finish
 from tests.proxy.simulated import BREAKS, FAILOVERS, Cell, Fault
 from tests.proxy.test_differential import COUNT, DIRECTIONS, sizes
 
@@ -117,3 +119,20 @@ def test_a_break_at_each_byte_changes_nothing(text):
     for direction, size in [*cell.passed.items()]:
         for fault in (Fault(direction, at, "cut", delay_us=1000) for at in range(0, size, 1 if ALL_CASES else 29)):
             assert not difference(talk, direct, cell.play(talk, fault)), fault
+
+
+def test_a_write_whose_outcome_is_gone_is_not_repeated(monkeypatch):
+    monkeypatch.setattr(simulated, "PLAN", replace(simulated.PLAN, outcomes_max=2))
+    cell = Cell(0, is_locked=False)
+    finish(cell.proxied.send(0, encoded("PING")))
+    assert finish(cell.proxied.receive(0)) == b"+PONG\r\n"
+    [link] = cell.proxy.clients
+    link.client.feed(encoded("INCR n"))
+    cell.wait(1)
+    link.server.socket.is_held = True
+    for other in range(1, 5):
+        finish(cell.proxied.send(other, encoded("INCR others")))
+        assert finish(cell.proxied.receive(other)) == b":%d\r\n" % other
+    link.server.socket.sever("reset")
+    assert finish(cell.proxied.receive(0)).startswith(b"-UNKNOWN")
+    assert cell.ask([encoded("GET n")]) == [b"$1\r\n1\r\n"]
