@@ -140,6 +140,9 @@ class Workspace(Protocol):
     def note_error(self, reply: bytes) -> None:
         """Take the reply to a part of the request, so that it is counted if a limit has caused it."""
 
+    def count_failure(self, place: int, error: bytes) -> None:
+        """Count an error in the reply to a MultiOp by its code, and by its command if that is a transaction."""
+
     def is_late(self) -> bool:
         """Return whether the time of the request is up. It counts from the first call, or the start of a long step."""
 

@@ -259,6 +259,9 @@ class Runner:
             size += len(replies[-1])
             if size > spec.REPLY_BYTES_MAX:
                 raise Undone(ERR_SCRIPT_REPLY)
+        for place, reply in enumerate(replies):  # only now, since a run that is given up may be repeated
+            if reply[:1] == b"-":
+                self._workspace.count_failure(place, reply)
         return array(replies) if flags & spec.MULTIOP_PLAIN else array([array(results), array(replies)])
 
     def _session(self, operation: bytes) -> bytes:

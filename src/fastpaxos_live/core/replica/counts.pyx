@@ -84,17 +84,22 @@ cdef inline void count_reply(Counts *n, const Buf *output, size_t before, uint16
         n.failed[command] += 1
 
 
-cdef void count_failures(Counts *n, Buf *failures, const char *parts, size_t size) noexcept nogil:
-    # Count the errors in the reply to a MultiOp, and forget them. `parts`: the numbers of a transaction's commands.
-    cdef const Failure *failure
+cdef void count_failure(Counts *n, size_t place, const char *error, const char *parts, size_t size) noexcept nogil:
+    # Count an error in the reply to a MultiOp. `parts`: the numbers of a transaction's commands.
     cdef uint16_t number
+    count_code(n, error)
+    if place < size // NUMBER_BYTES:
+        memcpy(&number, parts + NUMBER_BYTES * place, NUMBER_BYTES)
+        n.failed[resp_numbered[number] if number < RESP_ROWS else 0] += 1
+
+
+cdef void count_failures(Counts *n, Buf *failures, const char *parts, size_t size) noexcept nogil:
+    # Count the errors in the reply to a MultiOp, and forget them.
+    cdef const Failure *failure
     while buf_size(failures):
         failure = <const Failure *>(failures.data + failures.start)
-        count_code(n, failure.error)
+        count_failure(n, failure.part, failure.error, parts, size)
         n.refusals[failure.limit] += 1
-        if failure.part < size // NUMBER_BYTES:
-            memcpy(&number, parts + NUMBER_BYTES * failure.part, NUMBER_BYTES)
-            n.failed[resp_numbered[number] if number < RESP_ROWS else 0] += 1
         buf_take(failures, sizeof(Failure))
 
 

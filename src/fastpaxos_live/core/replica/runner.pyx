@@ -41,7 +41,7 @@ cdef bytes runner_part(Workspace workspace, const char *op):
 
 
 cdef bytes runner_transaction(Workspace workspace, const char *op):
-    cdef uint32_t count = db_op_counted(db_op_arg(op), 1), _
+    cdef uint32_t count = db_op_counted(db_op_arg(op), 1), place, _
     cdef bint passed = True
     cdef size_t size = 0
     cdef list replies
@@ -70,6 +70,9 @@ cdef bytes runner_transaction(Workspace workspace, const char *op):
         if size > REPLY_BYTES_MAX:
             from .scripts.runner import Undone
             raise Undone(<bytes>REPLY_ERR_SCRIPT_REPLY)
+    for place in range(count):   # only now, since a run that is given up may be repeated
+        if (<const char *><bytes>replies[place + 1])[0] == c'-':
+            workspace.count_failure(place, replies[place + 1])
     return b"".join(replies)
 
 

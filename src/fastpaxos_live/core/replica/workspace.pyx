@@ -407,6 +407,11 @@ cdef class Workspace:
         if (<const char *>reply)[0] == c'-':
             self.caught |= <uint32_t>1 << refusal_limit_of(reply, len(reply))
 
+    def count_failure(self, size_t place, bytes error not None):
+        cdef const char *op = request_op(self.client)
+        cdef size_t size = db_op_size(op)
+        count_failure(&self.replica.counts, place, error, op + size, request_size(self.client) - size)
+
     def restart_clock(self):
         self.deadline = 0
 

@@ -57,19 +57,27 @@ class Counts:
     def reply(self, reply: bytes) -> None:
         """Count an error by its code, the first word of the reply."""
         if reply[:1] == b"-":
-            code = reply[1:].partition(b" ")[0]
-            self.errors[code if code in self.errors else b"OTHER"] += 1
+            self._code(reply)
             self.refusals[limit_of(reply)] += 1
 
+    def _code(self, error: bytes) -> None:
+        code = error[1:].partition(b" ")[0]
+        self.errors[code if code in self.errors else b"OTHER"] += 1
+
+    def failure(self, place: int, error: bytes, parts: bytes) -> None:
+        """Count an error in the reply to a MultiOp; `parts` has the numbers of a transaction's commands."""
+        self._code(error)
+        if named := parts[NUMBER_BYTES * place : NUMBER_BYTES * (place + 1)]:
+            _add(self.failed, NAMES.get(int.from_bytes(named, "little"), ""))
+
     def result(self, reply: bytes, command: str, parts: bytes, shared: Shared) -> None:
-        """Count the errors in the reply to an operation; `parts` has the numbers of a transaction's commands."""
+        """Count the errors in the reply to an operation."""
         self.reply(reply)
         if reply[:1] == b"-":
             _add(self.failed, command)
-        for number, error in shared.failures:
-            self.reply(error)
-            if named := parts[NUMBER_BYTES * number : NUMBER_BYTES * (number + 1)]:
-                _add(self.failed, NAMES.get(int.from_bytes(named, "little"), ""))
+        for place, error in shared.failures:
+            self.failure(place, error, parts)
+            self.refusals[limit_of(error)] += 1
         shared.failures.clear()
 
     def update_rate(self, now: int) -> None:

@@ -417,6 +417,10 @@ class Workspace:
         if limit := limit_of(reply):
             self._caught.add(limit)
 
+    def count_failure(self, place: int, error: bytes) -> None:
+        data = self._client.data
+        self._client.counts.failure(place, error, data[op_size(data, 0) :])
+
     def _time(self) -> bytes:
         self._has_seen_time = True
         if self._us is None:  # as in Redis, all scripts of a transaction see the same
