@@ -337,7 +337,7 @@ cdef class Link:
             at = 12 + line_size(data + 12, size - 12)
             if self.step and at > 15 and integer_parse(data + 13, at - 15, <int64_t *>&self.since):
                 at += line_size(data + at, size - at)
-                self.ids = data[at : size - 2] if at + 2 < size or not self.is_waiting else self.ids
+                self.ids = data[at : size - 2] if at + 2 < size else self.ids if self.is_waiting else b""
                 self.is_waiting = True
         elif self.takes_pushes:
             return False
