@@ -16,13 +16,14 @@ from fastpaxos_live.testing import HOST, WAIT_S, free_ports, inherited, listens,
 
 
 @contextmanager
-def proxy_to(addresses, *options, env=None):
+def proxy_to(addresses, *options, env=None, files=0):
     """Yield the process, which has the attribute `port`. It must end well at SIGTERM."""
     port = free_ports(1)[0]
     words = command("proxy", addresses, "--port", port, *options)
     if bug := os.environ.get(PLANTED):
         planting = f"import sys; sys.path.append({str(ROOT)!r}); from tests.kit.planting import plant; plant({bug!r})"
         words[1:3] = "-c", f"{planting}; from fastpaxos_live.cli import main; main()"
+    words = ["prlimit", f"--nofile={files}", *words] if files else words
     with subprocess.Popen(words, env=inherited() | (env or {}), stderr=subprocess.PIPE, text=True) as process:
         try:
             process.port = port

@@ -7,6 +7,7 @@ from pathlib import Path
 import pytest
 from tests.kit.proxies import Connection, proxy_to
 
+from fastpaxos_live.server.sockets import FILES_RESERVED
 from fastpaxos_live.testing import request, wait_until
 
 MIB = 1 << 20
@@ -68,3 +69,10 @@ def test_clients_that_do_not_read_hold_up_no_other(alone):
             client.send(request(b"GET", b"unread") * 1000)
         # With a quarter of a second for each of the others, these would take minutes.
         assert {sound.ask(b"SET", b"sound", bytes(20_000)) for _ in range(200)} == {b"+OK\r\n"}
+
+
+def test_a_full_proxy_refuses_a_client_at_once(alone):
+    with proxy_to(alone.addresses(), files=FILES_RESERVED + 2 * 5) as proxy, ExitStack() as stack:
+        for _ in range(5):
+            assert stack.enter_context(Connection(proxy.port)).ask(b"PING") == b"+PONG\r\n"
+        assert stack.enter_context(Connection(proxy.port)).reply().startswith(b"-ERR max number of clients")

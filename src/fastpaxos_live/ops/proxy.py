@@ -14,6 +14,7 @@ from typing import TYPE_CHECKING, Any, NamedTuple
 
 from ..client.login import Login, Reloading, Trust
 from ..proxy._relay import End
+from ..proxy.conversation import ERR_FULL
 from ..proxy.kinds import Words
 from ..proxy.proxy import Options, Proxy
 from ..server.edge._proxy import ProxyEdge
@@ -119,7 +120,7 @@ class ProxyServer:
         self._log.info("stopped", unfinished_clients=len(self.proxy.clients))
 
     def _listen(self, doors: Doors, stack: ExitStack) -> None:
-        clients_max = raise_file_limit(2 * CLIENTS_MAX, warns=False) // 2
+        clients, clients_max = self.proxy.clients, raise_file_limit(2 * CLIENTS_MAX, warns=False) // 2
         places: dict[Binding | socket.socket, list[str]] = {}  # with their names
         if doors.binding is not None:
             places[doors.binding] = [address_text(place) for _, place in doors.binding.endpoints()]
@@ -130,12 +131,15 @@ class ProxyServer:
             listener = Listener(
                 self._loop,
                 place,
-                partial(self._accept, doors),
-                has_room=lambda: len(self.proxy.clients) + len(self._tasks) < clients_max,
+                partial(self._accept, doors, clients_max),
+                # Only handshakes are waited for: a full proxy refuses at once.
+                has_room=lambda: len(clients) + len(self._tasks) < clients_max or len(clients) >= clients_max,
             )
             stack.callback(listener.close)
             listener.start()
         self._log.info("listening", on=" ".join(chain(*places.values())))
+        if clients_max < CLIENTS_MAX:
+            self._log.warning("it takes fewer clients: the process may not open more files", clients_max=clients_max)
 
     async def _watch(self, stop: asyncio.Event, notifier: Notifier) -> None:
         master, told_at, has_warned = self.proxy.master, self._loop.time(), False
@@ -168,7 +172,11 @@ class ProxyServer:
         self._tasks.add(task := self._loop.create_task(work))
         task.add_done_callback(self._tasks.discard)
 
-    def _accept(self, doors: Doors, sock: socket.socket, address: tuple) -> None:
+    def _accept(self, doors: Doors, clients_max: int, sock: socket.socket, address: tuple) -> None:
+        if len(self.proxy.clients) >= clients_max:
+            with sock, suppress(OSError):
+                sock.send(ERR_FULL)
+            return None
         if sock.family != socket.AF_UNIX:
             tune(sock)
         if sock.family == socket.AF_UNIX or doors.tls is None:
