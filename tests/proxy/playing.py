@@ -100,7 +100,7 @@ class Outcome(NamedTuple):
 
 async def prepare(world: World) -> None:
     """Make a new cell ready for dialogues."""
-    await _administer(world, [*USERS, _KEYS])
+    await _administer(world, [*USERS, _KEYS, encoded("CONFIG SET maxmemory 0")])  # as dialogues leave it
 
 
 async def take_stats(world: World) -> dict[bytes, bytes]:
