@@ -59,7 +59,7 @@ def nchan(folder, url, stderr):
     nginx, address = require_tool("nginx"), f"{HOST}:{free_ports(1)[0]}"
     module = Path(nginx).parents[1] / "lib/nginx/modules/ngx_nchan_module.so"
     if not module.exists():
-        pytest.skip("libnginx-mod-nchan is not installed")
+        pytest.skip("libnginx-mod-nchan is not installed")  # an optional package, as CONTRIBUTING.md lists
     folder.mkdir()
     # Nchan insists on Debian's /var/lib/nginx/body, which root's nginx gives to its user: that must stay the same.
     user = "" if os.geteuid() else "user www-data;"
