@@ -387,8 +387,8 @@ def extension(name: str) -> Extension:
     else:
         flags += ["-O3", "-g" if is_set("FPL_SYMBOLS") else "-g0"]
         if name == EXTENSIONS["core"]:
-            # With GCC's default budget, new code anywhere in a unit costs the hot path its inlining.
-            flags.append("--param=inline-unit-growth=90")
+            # With GCC's default budgets, new code anywhere in a unit or a caller costs the hot path its inlining.
+            flags += ["--param=inline-unit-growth=90", "--param=large-function-insns=8000"]
     if is_set("FPL_NATIVE"):
         flags.append("-march=native")
     return Extension(

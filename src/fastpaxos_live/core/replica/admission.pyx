@@ -200,7 +200,8 @@ cdef bint admit_write(ReplicaState *replica, Client *c) noexcept nogil:
     cdef WriteBounds bounds
     cdef WriteVerdict verdict
     debug_expect(replica_serving(replica), b"only the master admits writes")
-    debug_expect(db_op_level(request_op(c)) <= log_level(&replica.log), b"no operation may be above the cell's level")
+    if DEBUGGING:   # the compiler can't drop the call
+        expect(db_op_level(request_op(c)) <= log_level(&replica.log), b"no operation may be above the cell's level")
     # The write waits if its reply would overtake one that another replica still owes the client.
     if not connection_write(c):
         return False
