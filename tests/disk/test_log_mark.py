@@ -16,7 +16,7 @@ from tests.kit import CORES
 from tests.kit.programs import run
 
 from fastpaxos_live.disk.datadir import FORMAT, Meta, read_meta
-from fastpaxos_live.disk.log_mark import MARK_BLOCK_BYTES, begin_mark, read_mark
+from fastpaxos_live.disk.log_mark import MARK_BLOCK_BYTES, begin_mark, has_mark, read_mark
 from fastpaxos_live.disk.names import LOCK
 from fastpaxos_live.host.log_mark import keep_mark
 from fastpaxos_live.server.files import ReadOnlyDirectory
@@ -43,6 +43,13 @@ def disk():
     disk.lock(LOCK)
     disk.sync()
     return disk
+
+
+def test_an_empty_log_has_a_mark(disk):
+    """Otherwise the restart after its first snapshot would count as a crash."""
+    assert not has_mark(disk, during(FIRST))
+    begin_mark(disk, META, FIRST, 0)
+    assert has_mark(disk, during(FIRST)) and not has_mark(disk, during(FIRST, SECOND))
 
 
 def test_a_mark_holds_only_for_its_disk_and_its_run(disk):

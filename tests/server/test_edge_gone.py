@@ -127,8 +127,16 @@ def test_a_client_that_is_gone(cell: Cell, state, how: str) -> None:
 @pytest.mark.long
 def test_all_replies_after_a_half_close(cell: Cell) -> None:
     """`printf ... | nc -N` does this."""
+
+    def is_trusted(me: int) -> bool:  # just after the stall in another test, such a client counts as given up
+        with Connection(cell.ports[me]) as client:
+            client.send(request(b"SET", b"a", b"0"))
+            client.socket.shutdown(socket.SHUT_WR)
+            return client.reply() == b"+OK"
+
     master = cell.wait_ready()
     for me in cell.ids:
+        wait_until(lambda me=me: is_trusted(me), "the end of the doubts")
         with Connection(cell.ports[me]) as client:
             client.send(request(b"SET", b"a", b"%d" % me) + request(b"GET", b"a") + request(b"CLIENT", b"GETNAME"))
             client.send(request(b"GET", b"large") * 30)

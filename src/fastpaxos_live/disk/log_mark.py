@@ -86,6 +86,11 @@ def read_mark(directory: Directory, meta: Meta) -> int:
     return max(_positions(directory, _seed(meta, meta.lives[-1]))) if meta.lives else 0
 
 
+def has_mark(directory: Directory, meta: Meta) -> bool:
+    """Return whether the last run has left a mark. That of an empty log is 0. Raises OSError (TRANSIENT)."""
+    return bool(meta.lives) and max(_positions(directory, _seed(meta, meta.lives[-1]), missing=-1)) >= 0
+
+
 def begin_mark(directory: Directory, meta: Meta, run: tuple[int, int], position: int) -> LogMark:
     """Give the next run its first mark, durably, before `meta.json` counts that run. Raises OSError.
 
@@ -131,9 +136,9 @@ def _record(seed: int, position: int) -> bytes:
     return _RECORD.pack(xxh64_intdigest(position.to_bytes(8, "little"), seed), position)
 
 
-def _positions(directory: Directory, seed: int) -> list[int]:
-    # Returns the position in each block, or 0.
-    found = [0, 0]
+def _positions(directory: Directory, seed: int, missing: int = 0) -> list[int]:
+    # Returns the position in each block.
+    found = [missing, missing]
     for block in range(2):
         try:
             with suppress(struct.error), closing(directory.open(LOCK)) as file:

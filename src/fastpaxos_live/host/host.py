@@ -18,7 +18,7 @@ from typing import Any, Protocol, cast
 from ..disk.datadir import Identity, open_data_dir
 from ..disk.files import Directory, LostState
 from ..disk.groups import Progress
-from ..disk.log_mark import LogMark, begin_mark, read_mark
+from ..disk.log_mark import LogMark, begin_mark, has_mark
 from ..disk.startup import SMALLER, Load, R, Started, start_up
 from ..disk.transfer import Part
 from ..interfaces import Config, ReplicaDriver
@@ -215,9 +215,9 @@ class Host:
     def start(self, application: Application, lease_us: int) -> None:
         """Record the start in the directory, and start the replica, which grants that lease. Raises OSError."""
         context, runtime = self.context, self.runtime
-        has_mark = read_mark(self.data_dir.directory, self.data_dir.meta) > 0
+        is_marked = has_mark(self.data_dir.directory, self.data_dir.meta)
         mark = self._begin_mark()
-        self.data_dir.begin(self._fsync, runtime.boot_id(), lease_us, context.replica.highest(), has_mark=has_mark)
+        self.data_dir.begin(self._fsync, runtime.boot_id(), lease_us, context.replica.highest(), has_mark=is_marked)
         context.replica.relax_syncs(self._fsync != ALWAYS)
         self._application = application
         self._recording = [context.spawn(keep_notes, context, self.notes), context.spawn(self.following.run)]
