@@ -24,6 +24,7 @@ include "room.pyx"
 # Unit: scripts
 include "reading_scripts.pyx"
 include "scripts.pyx"
+include "returns.pyx"
 
 # Unit: features
 include "notice.pyx"

@@ -174,6 +174,7 @@ cdef bint replica_seal(ReplicaState *replica) noexcept nogil:
     log_lap(&replica.log, DOING_CHECKSUM, 0, buf_size(&b.body))
     b.checksum = v.checksum
     b.sealed_us = replica.now
+    replica.returns.proposed += b.requests
     replica.open = batch_new()
     instance = log_proposed(&replica.log) + 1
     log_propose(&replica.log, &b.body)
@@ -292,6 +293,8 @@ cdef void replica_deliver(void *self, uint64_t instance, const char *value, size
         if b != NULL and b.checksum == v.checksum:
             replica_apply_with_hooks(replica, value, size, b)
             batch_answered(b, &replica.answers, replica.now, size)
+            if db_unlikely(replica.now < replica.spares_until) and b.requests:
+                returns_expect(replica, b.requests)
             done = True
         elif db_unlikely(log_is_witness(&replica.log)):
             replica_apply_at_witness(replica, value + at, value + size)

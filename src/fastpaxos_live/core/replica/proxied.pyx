@@ -1,7 +1,8 @@
 # The connections that a proxy has bound, at their master (docs/internals/proxy.md).
 #
 # `FPL.PROXY STEP number count` begins a step, and has no reply. It is no request for anything else, such as MULTI or
-# the statistics. The first `count` requests of the step end with its last write.
+# the statistics. The first `count` requests of the step end with its last write. With the same number, it extends the
+# step, and does not end a cut.
 #
 # A write is admitted only if all earlier requests of its step are covered: they have marks, or replies that are known,
 # and get a mark before the next one. Otherwise the step is cut: a push follows the earlier replies, and all requests
@@ -16,10 +17,16 @@ cdef const char *CUT_PUSH = b">1\r\n+cut\r\n"
 # Requests.
 cdef inline bint proxied_skips(Client *c, const char *data, bint is_too_large) noexcept nogil:
     # Look at a request that has just been parsed. Return whether it is STEP, or is discarded.
-    if c.parser.argc == 4 and not is_too_large and c.parser.args[0].size == 9 and proxied_begin_step(c, data):
+    if not is_too_large and proxied_is_step(&c.parser, data) and proxied_begin_step(c, data):
         return True
     c.step.parsed += 1
     return c.step.is_cut
+
+
+cdef inline bint proxied_is_step(const RespParser *p, const char *data) noexcept nogil:
+    if p.argc != 4 or p.args[0].size != 9 or p.args[1].size != 4:
+        return False
+    return not memcmp(resp_arg(p, data, 0), b"FPL.PROXY", 9) and not memcmp(resp_arg(p, data, 1), b"STEP", 4)
 
 
 cdef bint proxied_begin_step(Client *c, const char *data) noexcept nogil:
@@ -27,15 +34,15 @@ cdef bint proxied_begin_step(Client *c, const char *data) noexcept nogil:
     cdef Step *step = &c.step
     cdef int64_t number, count
     debug_expect(c.is_bound, b"only a bound connection has steps")
-    if memcmp(resp_arg(p, data, 0), b"FPL.PROXY", 9) or p.args[1].size != 4 or memcmp(resp_arg(p, data, 1), b"STEP", 4):
-        return False
-    if not integer_parse(resp_arg(p, data, 2), p.args[2].size, &number) or number <= <int64_t>step.number:
+    if not integer_parse(resp_arg(p, data, 2), p.args[2].size, &number) or number < <int64_t>u64_max(step.number, 1):
         return False
     if not integer_parse(resp_arg(p, data, 3), p.args[3].size, &count) or not 0 <= count <= STEP_COUNT_MAX:
         return False
-    step.number, step.count, step.is_cut = <uint64_t>number, <uint64_t>count, False
-    step.parsed = step.covered = step.known_count = 0
-    buf_clear(&step.known)
+    step.count = <uint64_t>count
+    if <uint64_t>number > step.number:
+        step.number, step.is_cut = <uint64_t>number, False
+        step.parsed = step.covered = step.known_count = 0
+        buf_clear(&step.known)
     return True
 
 

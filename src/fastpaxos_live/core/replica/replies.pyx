@@ -267,6 +267,7 @@ cdef inline uint64_t client_open_requests(const Client *c) noexcept nogil:
 cdef uint64_t client_waiting_requests(const Client *c, uint64_t most) noexcept nogil:
     # Return how many complete requests have arrived and not begun, up to about `most`.
     cdef bint has_begun = c.transaction == TRANSACTION_AWAITED or c.transaction == TRANSACTION_EXECUTED
+    cdef const char *data = c.input.data + c.input.start
     cdef size_t at = c.request.consume
     cdef uint64_t count
     cdef RespParser parser
@@ -275,10 +276,10 @@ cdef uint64_t client_waiting_requests(const Client *c, uint64_t most) noexcept n
     count = c.request.kind != RESP_NOTHING and not has_begun
     resp_init(&parser, c.parser.value_bytes_max, c.parser.request_bytes_max)
     while count < most and not c.parser.left and at < buf_size(&c.input):
-        status = resp_next(&parser, c.input.data + c.input.start + at, buf_size(&c.input) - at)
+        status = resp_next(&parser, data + at, buf_size(&c.input) - at)
         if status != RESP_REQUEST and status != RESP_TOO_LARGE:
             break
-        count += 1
+        count += not (c.is_bound and status == RESP_REQUEST and proxied_is_step(&parser, data + at))
         at += parser.consumed
     resp_free(&parser)
     return count

@@ -79,6 +79,7 @@ cdef struct ReplicaState:
     uint64_t opened                        # the sequence number at which the current epoch began
     uint64_t seal_at                       # the open batch waits for the window until then; 0: it does not
     uint64_t spares_until                  # a script has waited for entries in flight, so until then they are kept few
+    Returns returns                        # the requests that the open batch may wait for
     uint64_t expire_at                     # until then no batch is sealed only to expire keys
     uint64_t timeouts_at                   # when to look for requests that wait too long
     uint64_t awaited                       # the last instance that was proposed at the last such look
@@ -343,6 +344,11 @@ cdef void replica_schedule(ReplicaState *replica) noexcept nogil:
         replica_run_ready(replica)
         if db_unlikely(replica.waiters.keys_count != 0) and waiters_serve(replica):
             continue
+        if db_unlikely(replica.returns.answered != 0) and returns_hold_batch(replica):
+            replica.seal_at = replica.returns.until
+            if replica.scripts.waiting.end:
+                replica.spares_until = replica.now + SCRIPTS_PACE_US
+            return
         if db_unlikely(replica.scripts.waiting.end != 0) and not scripts_fill(replica):
             replica.seal_at = 0   # the scripts wait for entries in flight, not for the window
             replica.spares_until = replica.now + SCRIPTS_PACE_US

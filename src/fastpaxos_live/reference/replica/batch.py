@@ -31,6 +31,7 @@ from .counts import Counts
 from .marks import Applier, marks_of
 from .outcomes import Outcomes
 from .replies import DISK_FULL, ERR_DISK_FULL, ERR_DISK_LOST, ERR_NOT_DONE, MASTER_CHANGED, TIMED_OUT, Replies
+from .returns import Returns
 
 
 class Batches:
@@ -52,6 +53,7 @@ class Batches:
         self.is_stalled = False  # an entry stayed in flight between the last two checks for timeouts
         self.seal_at = 0  # the open batch waits for the window until then; 0: it does not
         self._spares_until = 0  # until then few entries are kept in flight, since a script had to wait for them
+        self.returns = Returns(config, clock, log)
         self.expire_at = 0  # until then no batch is sealed only to expire keys
         self.opened = 0  # the sequence number at which the current epoch began
         self._owes_lag = False  # the epoch began below LEVEL_LAG, so its entry lacks the bound of the clock's lag
@@ -111,6 +113,7 @@ class Batches:
         batch.checksum = value_header(value).checksum
         batch.sealed_us = clock.now
         batch.body.clear()
+        self.returns.proposed += batch.requests
         self.open = Batch()
         if batch.hooks or batch.evicted_bytes or batch.steps:
             self.in_flight[log.proposed() + 1] = batch
@@ -121,6 +124,12 @@ class Batches:
     def await_drain(self) -> None:
         """Hold back the open batch, even if the window has room: a script waits for the entries in flight."""
         self.seal_at, self._spares_until = 0, self.clock.now + SCRIPTS_PACE_US
+
+    def await_returns(self, has_scripts: bool) -> None:
+        """Hold back the open batch for the clients that the last commit has answered."""
+        if has_scripts:
+            self.await_drain()
+        self.seal_at = self.returns.until
 
     def log_lag(self) -> None:
         """Propose the bound of the clock's lag, once the cell has reached LEVEL_LAG.
@@ -184,6 +193,8 @@ class Batches:
             self.operations += header.operations
             if batch is not None and batch.checksum == header.checksum:
                 self._apply_with_hooks(value, batch)
+                if clock.now < self._spares_until and batch.requests:
+                    self.returns.expect(batch.requests, self.open)
                 batch = None
             elif self.log.is_witness():
                 self._apply_at_witness(value)

@@ -191,6 +191,11 @@ class Step:
     is_cut: bool = False  # its further requests are discarded
 
 
+def is_step(args: list[bytes]) -> bool:
+    """Return whether these words are the head of a step."""
+    return len(args) == 4 and args[:2] == [b"FPL.PROXY", b"STEP"]
+
+
 @dataclass(slots=True)
 class Queue:
     """What a client has prepared for EXEC; `Transactions` fills it."""
@@ -415,8 +420,11 @@ class Client:
         has_begun |= self.waiter is not None and self.waiter.state in (TRYING, ANSWERED)
         count, at = int(self.kind != NOTHING and not has_begun), 0
         parser = Parser(self.parser.value_bytes_max, self.parser.request_bytes_max)
-        while count < most and not self.parser.under_way() and parser.next(self.input, at) in (REQUEST, TOO_LARGE):
-            count, at = count + 1, at + parser.consumed
+        while count < most and not self.parser.under_way():
+            if (status := parser.next(self.input, at)) not in (REQUEST, TOO_LARGE):
+                break
+            count += not (self.step is not None and status == REQUEST and is_step(parser.args))
+            at += parser.consumed
         return count
 
     def is_idle(self) -> bool:

@@ -1,7 +1,8 @@
 """The connections that a proxy has bound, at their master (docs/internals/proxy.md).
 
 `FPL.PROXY STEP number count` begins a step, and has no reply. It is no request for anything else, such as MULTI or the
-statistics. The first `count` requests of the step end with its last write.
+statistics. The first `count` requests of the step end with its last write. With the same number, it extends the step,
+and does not end a cut.
 
 A write is admitted only if all earlier requests of its step are *covered*: they have marks, or replies that are
 *known*, and get a mark before the next one. Otherwise the step is *cut*: a push follows the earlier replies, and all
@@ -17,7 +18,7 @@ from ...spec.limits import KNOWN_BYTES_MAX, LOGGED_REPLY_BYTES_MAX
 from ...spec.operations import IN_MARKS, PUBLISHES
 from ..commands.request import CALL, EXEC, NOTHING, READ, WRITE
 from . import connection as machine
-from .client import LITERAL_HOOK, MARKED_WRITE_HOOK, NEEDS_OUTCOME, WRITE_HOOK, Batch, Client, Step, Waiter
+from .client import LITERAL_HOOK, MARKED_WRITE_HOOK, NEEDS_OUTCOME, WRITE_HOOK, Batch, Client, Step, Waiter, is_step
 from .outcomes import ID_BYTES, RECORD, StepMark
 from .replies import MASTER_CHANGED, Replies
 
@@ -34,10 +35,12 @@ def _step_of(client: Client) -> Step:
 def skips(client: Client, is_too_large: bool) -> bool:
     """Look at a request that has just been parsed; return whether it is STEP, or is discarded."""
     step, args = _step_of(client), client.parser.args
-    if not is_too_large and len(args) == 4 and args[0] == b"FPL.PROXY" and args[1] == b"STEP":
+    if not is_too_large and is_step(args):
         number, count = parse_integer(args[2]), parse_integer(args[3])
-        if number is not None and count is not None and number > step.number and 0 <= count <= COUNT_MAX:
-            client.step = Step(step.id, step.opened, number, count)
+        if number is not None and count is not None and number >= max(step.number, 1) and 0 <= count <= COUNT_MAX:
+            step.count = count
+            if number > step.number:
+                client.step = Step(step.id, step.opened, number, count)
             return True
     step.parsed += 1
     return step.is_cut

@@ -89,6 +89,7 @@ class ReplicaState:
         self.postponing = Postponing(config, clock, log, clients, scheduler, forwarding)
         workspace = partial(Workspace, config, dbs, self.access, self.tap, self.pushes)  # made for the first script
         self.scripts = Scripts(config, clock, log, dbs, scheduler, batches, admission, workspace)
+        batches.returns.queues = [self.scripts.waiting, admission.room.clients]
         self.futile = Futile(admission, self.scripts)
         self.waiters = Waiters(clock, log, dbs, scheduler, batches)
         self.blocking = Blocking(self.waiters, admission, self.access, self.tap, self.postponing)
@@ -227,6 +228,10 @@ class ReplicaState:
             self._run_ready()
             if self.waiters.keys and self.waiters.serve():
                 continue
+            returns = self.batches.returns
+            if returns.answered and returns.holds(self.batches.open) and not self.requests.is_stopping:
+                self.batches.await_returns(bool(self.scripts.waiting))
+                return
             if self.scripts.waiting and not self.scripts.fill(self.requests.run, self._serve_waiters):
                 self.batches.await_drain()
                 return
