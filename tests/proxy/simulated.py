@@ -198,10 +198,16 @@ class _Upstream(_Wire, _Socket):
         self.read()
 
     def on_data(self, link: Link, data: bytes) -> None:
-        self._pass("down", data)
+        self._travel(data)
 
     def on_closed(self, link: Link) -> None:
-        self._pass("down", partial(self.arrive, None))
+        self._travel(partial(self.arrive, None))
+
+    def _travel(self, what: bytes | Callable[[], object]) -> None:
+        if far_us := self.world.far_us.get(self.node.id):
+            self.world.after(far_us, self._pass, "down", what)
+        else:
+            self._pass("down", what)
 
     def _close(self) -> None:
         self.world.upstreams.pop(self, None)
@@ -259,9 +265,10 @@ class Cell(Simulation):
     node_type = _Node
     paused_until = stalled_until = 0  # of the proxy's machine
 
-    def __init__(self, seed: int, is_locked: bool) -> None:
+    def __init__(self, seed: int, is_locked: bool, core: str = "cython", **changes: object) -> None:
         self.password = PASSWORD.encode() if is_locked else None
-        super().__init__(seed, load_core("cython"), draw=lambda _: PLAN)
+        super().__init__(seed, load_core(core), draw=lambda _: replace(PLAN, **changes))
+        self.far_us: dict[int, int] = {}  # by replica: what its distance adds to a round trip of the proxy
         self.faulty = False
         self.upstreams: dict[_Upstream, None] = {}
         self.unreachable: Node | None = None  # for the proxy
@@ -355,8 +362,16 @@ class Cell(Simulation):
     # --- faults
     def play(self, dialogue: Dialogue, *faults: Fault) -> Outcome:
         """Play through the proxy. The keys are those after all that was held up has arrived."""
-        self._planned, self.struck, self.passed = [*faults], [], dict.fromkeys(self.passed, 0)
+        self.plan_faults(*faults)
         outcome = self.proxied.play(dialogue)
+        self.mend()
+        return outcome._replace(keys=finish(take_keys(self.direct))) if self.struck else outcome
+
+    def plan_faults(self, *faults: Fault) -> None:
+        self._planned, self.struck, self.passed = [*faults], [], dict.fromkeys(self.passed, 0)
+
+    def mend(self) -> None:
+        """End all faults, and wait until the cell has recovered."""
         self._planned = []
         self.until(lambda: not self._is_striking)
         while self._cures:
@@ -365,7 +380,6 @@ class Cell(Simulation):
             self._recover(10_000 if self.struck[0].kind == "hand-over" else RECOVERY_US)
         elif self.struck:
             self.wait(2000)
-        return outcome._replace(keys=finish(take_keys(self.direct))) if self.struck else outcome
 
     def due(self, direction: str, size: int) -> tuple[Fault, int] | None:
         """Count these bytes. Return a fault within them, and how many come before it."""

@@ -17,6 +17,7 @@ from ..proxy._relay import End
 from ..proxy.conversation import ERR_FULL
 from ..proxy.kinds import Words
 from ..proxy.proxy import Options, Proxy
+from ..proxy.sharing import CARRIERS_MAX
 from ..server.edge._proxy import ProxyEdge
 from ..server.peers.resolver import Resolver
 from ..server.runtime import AsyncioRuntime
@@ -120,7 +121,9 @@ class ProxyServer:
         self._log.info("stopped", unfinished_clients=len(self.proxy.clients))
 
     def _listen(self, doors: Doors, stack: ExitStack) -> None:
-        clients, clients_max = self.proxy.clients, raise_file_limit(2 * CLIENTS_MAX, warns=False) // 2
+        files = raise_file_limit(wanted := 2 * CLIENTS_MAX + CARRIERS_MAX, warns=False)
+        self.proxy.sharing.connections_max = shared_max = CARRIERS_MAX * files // wanted
+        clients, clients_max = self.proxy.clients, (files - shared_max) // 2
         places: dict[Binding | socket.socket, list[str]] = {}  # with their names
         if doors.binding is not None:
             places[doors.binding] = [address_text(place) for _, place in doors.binding.endpoints()]

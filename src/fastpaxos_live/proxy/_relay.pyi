@@ -56,6 +56,28 @@ class End:
     def abort(self) -> None:
         """Close it now."""
 
+class Pool:
+    """The shared connections of one group of clients, for their reads or their writes."""
+
+    is_writing: bool
+    on_want: Callable[[], None] | None  # is called once when a step finds none, and so goes alone
+
+    def __init__(self, is_writing: bool) -> None: ...
+
+class Carrier:
+    """A shared connection. It ends with its `end`."""
+
+    end: End
+    riders: list[Link]  # of its step
+    has_failed: bool  # it broke under a step, or a follower has answered with an error
+    is_retired: bool  # it is closed after its step
+
+    def __init__(self, pool: Pool, end: End, bound_as: list[bytes]) -> None:
+        """`bound_as` has the id and the term, and is empty at a follower."""
+
+    def quiet_ticks(self) -> int:
+        """Return for how many ticks no byte has come or gone."""
+
 class Link:
     """A client, and its connection to the master."""
 
@@ -77,7 +99,7 @@ class Link:
     is_dismissed: bool  # no further request of it begins
     # Its step.
     step: int  # how many of the first requests are in flight
-    done: int  # how many have had their replies
+    done: int  # how many have had their replies, or precede it on a shared connection
     number: int  # of the last one that writes
     since: int  # an instance up to which it has done nothing
     sent_at: int  # the tick at which its first request was first sent, or the last reply came
@@ -86,6 +108,8 @@ class Link:
     is_waiting: bool  # the master has said that it blocks
     ids: bytes  # for which its `$` stand then
     is_within_reply: bool  # the client has got a part of one
+    ride: Carrier | None  # the shared connection that has it
+    rode_in: list[bytes] | None  # if that broke under its writes: the id, the term and the step to settle
     # Its transaction, as the replies have shown it.
     is_watching: bool
     is_queueing: bool
@@ -102,6 +126,9 @@ class Link:
 
     def release(self) -> None:
         """Go on without Python, when `on_hold` returns."""
+
+    def share(self, reads: Pool | None, writes: Pool | None) -> None:
+        """Choose the shared connections that its steps may take."""
 
     def attach(self, server: End | None) -> None:
         """Replace the connection to the master."""

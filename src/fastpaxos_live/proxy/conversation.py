@@ -31,8 +31,9 @@ from ..spec.errors import ERR_PROXY_TOO_LARGE, ERR_REPLY_LOST
 from ..spec.rights import STRANGER_US
 from . import kinds
 from ._relay import Link, Relay, elements
-from .kinds import Words, encode, is_transient, text_of
+from .kinds import MOVED, Words, encode, is_transient, text_of
 from .master import Dial, Master
+from .sharing import Group, Sharing
 from .state import State
 
 TICK_S = 0.25
@@ -40,7 +41,6 @@ LATE_S = 1.0  # for a connection, after which a client's FIN is no longer taken 
 FAILOVER_S = 0.6  # without a connection, or twice that without a word of the master, after which it is an outage
 PAUSE_S, PAUSE_S_MAX = 0.002, 0.1  # before the second attempt, and before later ones
 UNSURE_S = 2.0  # without a word from the master, after which the caches of clients are emptied
-MOVED = "the proxy has moved"  # as `End.reason`
 FOREVER = 1 << 63  # replies, under CLIENT REPLY OFF
 
 UNKNOWN = f"-UNKNOWN the proxy has lost the master, it is not known {phrases.IN_DOUBT}\r\n".encode()
@@ -73,6 +73,7 @@ class Shared:
     runtime: Runtime
     relay: Relay
     master: Master
+    sharing: Sharing
     options: Options
     clients: dict[Link, Conversation] = field(default_factory=dict)
     troubled: dict[Conversation, None] = field(default_factory=dict)  # those that need a connection, and lack it
@@ -134,6 +135,7 @@ class Conversation:
         self._bound_as: Words = []  # the id and the term of the present connection
         self._has_parcels = False  # the present connection
         self._has_served = False
+        self._group: Group | None = None  # with which it shares connections
         self._queued: list[tuple[int, Words]] = []  # the requests of the kind STATE in its transaction
         self._breaks = 0, 0  # `Link.answered` at the last break, and their number since it is that
         self._stranger_s = STRANGER_US / 1e6  # left for its login
@@ -214,6 +216,7 @@ class Conversation:
             self._calm()
             self._shared.strangers.pop(self, None)
             self.link.part()
+            self._group = None
         return Phase.GONE
 
     def _refuse(self, error: bytes, reason: str) -> None:
@@ -273,7 +276,8 @@ class Conversation:
         may_have_written = link.is_writing and (not link.done or bool(left & _WRITING))
         is_marked = is_bound and kinds.ONCE not in left and not (link.has_once and kinds.EXEC in left)
         if may_have_written and is_marked:
-            trouble.open = [b"FPL.PROXY", b"SETTLE", *self._bound_as, b"%d" % link.number, b"%d" % link.since]
+            step = link.rode_in or [*self._bound_as, b"%d" % link.number]
+            trouble.open = [b"FPL.PROXY", b"SETTLE", *step, b"%d" % link.since]
         if link.is_within_reply:
             raise _Closed("the master was lost within a long reply, while --memory was short")
         if has_hung_up and trouble.open is None:  # the master has found that it waits
@@ -451,10 +455,10 @@ class Conversation:
         return self._begin(Phase.RESTORING, *stages)
 
     def _binding(self, is_watched: bool) -> list[_Stage]:
-        term, self.link.relay.since = self._shared.master.term()
-        if not term:
+        _, self.link.relay.since = self._shared.master.term()
+        self._bound_as = self._shared.master.new_binding()
+        if not self._bound_as:
             return []
-        self._bound_as = [b"".join(self._shared.runtime.random_id().to_bytes(8) for _ in range(2)), term]
 
         def take(reply: bytes) -> bool:
             if reply != OK and reply != ERR_FULL:
@@ -547,6 +551,9 @@ class Conversation:
         link.is_eager = state.is_subscriber() or state.is_tracked()
         link.drops_parcels = state.resp == 2 and not state.is_subscriber()  # they would pass for replies
         link.is_anonymous, link.is_stranger = not state.login, self._is_remote and not state.login
+        words = None if link.is_stranger else state.shared_as()
+        self._group = group = self._shared.sharing.group_of(self._dial, self._is_remote, words) if words else None
+        link.share(group.reads if group else None, group.writes if group else None)
         if link.is_stranger:
             self._shared.strangers[self] = None
         else:
@@ -664,7 +671,7 @@ class Conversation:
         return _Stage(partial(self._send, *requests), take or self._expect)
 
     def _expect(self, reply: bytes) -> bool:
-        if is_transient(reply) or reply == ERR_FULL and self._has_served:
+        if is_transient(reply) or reply == ERR_FULL and (self._shared.sharing.make_room() or self._has_served):
             raise _Broken
         if reply[:1] != b"-":
             return True

@@ -20,8 +20,9 @@ cdef class End(Port):
     cdef Buf input, output
     cdef Scan scan
     cdef Link link
+    cdef Carrier carrier
     cdef uint64_t moved_at  # the tick at which bytes last came or went
-    cdef object on_change   # of one without a link
+    cdef object on_change   # of one without a link or a carrier
     cdef bint is_closing
     cdef bint had_room      # when its link last looked
 
@@ -40,6 +41,8 @@ cdef class End(Port):
         return self.changed()
 
     cdef size_t unsent(self, const char **data) noexcept:
+        if self.carrier is not None:
+            self.carrier.depart()
         if buf_size(&self.output) or self.link is None or self is not self.link.server or self.is_closed:
             data[0] = self.output.data + self.output.start
             return buf_size(&self.output)
@@ -137,8 +140,11 @@ cdef class End(Port):
 
     cdef inline int changed(self) except -1:
         cdef Link link = self.link   # it may end meanwhile, and lose all other references
+        cdef Carrier carrier = self.carrier
         if link is not None:
             link.advance()
+        elif carrier is not None:
+            carrier.advance()
         elif self.on_change is not None:
             self.relay.has_called = True
             self.on_change()

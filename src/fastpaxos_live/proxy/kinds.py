@@ -3,7 +3,7 @@
 from ..codec.reply import array, bulk
 from ..codec.users import command_of
 from ..spec.commands import COMMANDS, Command
-from ..spec.operations import PUBLISHES, WRITES
+from ..spec.operations import FLAG_GET, GIVES_VALUE, KEYLESS, OP_SET, PUBLISHES, WRITES
 from ..spec.rights import STRANGER_ARGUMENTS_MAX, STRANGER_BULK_BYTES_MAX
 
 Words = list[bytes]
@@ -17,7 +17,9 @@ OWN, TOO_LARGE, BROKEN = range(12, 15)  # the master does not get it as it is
 BY_WORDS = 15  # in BY_NAME: `kind_of` decides
 BY_BLOCK = 16  # likewise, plus READ or WRITE: it is that, unless it has the option BLOCK
 WORDS_SEEN = 5  # by `kind_of`
+RIDES, RIDES_WITHOUT_GET = 1, 2  # in RIDING
 
+MOVED = "the proxy has moved"  # as `End.reason`
 STRANGER_BYTES_MAX = STRANGER_ARGUMENTS_MAX * (STRANGER_BULK_BYTES_MAX + 16)  # of its longest request
 SUBSCRIBING = b"subscribe", b"psubscribe", b"ssubscribe"
 UNSUBSCRIBING = b"unsubscribe", b"punsubscribe", b"sunsubscribe"
@@ -59,6 +61,21 @@ BY_NAME = {
     **{name.encode(): kind for name, kind in _SPECIAL.items() if "|" not in name},
     b"fpl.session": BY_WORDS,
 }
+
+
+def _rides(command: Command) -> int:
+    # A read can be repeated alone if its reply is long; a write can't. A cursor belongs to one replica.
+    core, kind, flags = command.core, BY_NAME[command.name.encode()], command.flags.split()
+    if core is None or not command.keys[0] or core.opcode in KEYLESS or command.name.endswith("scan"):
+        return 0
+    if kind == READ and "readonly" in flags:
+        return RIDES
+    if kind != WRITE or "write" not in flags or core.opcode in GIVES_VALUE:
+        return 0
+    return RIDES if core.opcode != OP_SET else 0 if core.flags & FLAG_GET else RIDES_WITHOUT_GET
+
+
+RIDING = {name.encode(): _rides(command) for name, command in COMMANDS.items()}  # on shared connections
 
 
 def is_transient(reply: bytes) -> bool:

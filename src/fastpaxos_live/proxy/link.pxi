@@ -5,8 +5,23 @@ cdef enum:
     STEP_REQUESTS_MIN = 16   # after a cut. The limit doubles with each whole step, so that little is sent in vain
     STEP_BYTES = 1 << 20     # after which no request joins a step
     COPIED_BYTES = 8 << 10   # of a step, which leave in one call with its head
+    EXTENDED_REQUESTS = 1024   # from which on a step is not extended: replicas keep all its replies
 
+cdef const char *CUT_PUSH = b">1\r\n+cut\r\n"
 cdef size_t STRANGER_BYTES_MAX = kinds.STRANGER_BYTES_MAX
+
+cdef struct Part:      # of a step
+    uint32_t end       # the number of the link's requests up to its last one
+    uint32_t writes    # likewise up to its last write; 0: it has none
+    size_t size
+    bint may_ride
+
+
+cdef inline void add_step_head(Buf *output, uint64_t number, uint32_t writes) noexcept:
+    cdef char digits[24]
+    reply_text(output, b"*4\r\n$9\r\nFPL.PROXY\r\n$4\r\nSTEP\r\n")
+    reply_bulk(output, digits, integer_format(<int64_t>number, digits))
+    reply_bulk(output, digits, integer_format(writes, digits))
 
 
 @cython.final
@@ -37,6 +52,13 @@ cdef class Link:
     cdef uint32_t limit         # of the next one's requests
     cdef readonly bint is_cut
     cdef bint follows_cut, is_repeat
+    cdef bint may_extend        # it ends with a write, and nothing in it blocks
+    # Shared connections.
+    cdef Pool reads, writes
+    cdef readonly Carrier ride  # of its step
+    cdef readonly list rode_in
+    cdef bint is_admitted       # the master has served it with its present login, on its own connection
+    cdef uint64_t alone_until   # a tick
     # Its transaction, as the replies have shown it.
     cdef readonly bint is_watching, is_queueing, is_aborted, has_state, has_once
     cdef readonly uint32_t queued
@@ -74,6 +96,8 @@ cdef class Link:
         self.parse()
         if server is None:
             return not self.count() and not self.client.has_ended and not self.is_eager
+        if self.ride is not None:   # the end of its own connection can wait
+            return self.is_writing or not self.client.is_closed or self.is_needed()
         if self.is_raw:
             return self.pass_through()
         if buf_size(&server.input) and not self.take_replies() or server.has_ended:
@@ -86,6 +110,8 @@ cdef class Link:
         if self.step:
             if self.client.has_ended and not server.is_finished and not self.unfed and self.may_hang_up():
                 server.finish()
+            elif self.may_extend and self.count() > self.step and not (self.unfed or self.client.has_ended):
+                self.extend_step()
             return self.is_writing or not self.client.is_closed or self.is_needed()
         self.parse()
         if server.is_finished or self.client.has_ended and not (self.count() and self.is_needed()):
@@ -114,7 +140,7 @@ cdef class Link:
         self.client.add(self.server.first(), buf_size(&self.server.input))
         self.server.drop(buf_size(&self.server.input))
         while self.count() and self.request(0).size and not self.server.is_congested():
-            self.add_head(1)
+            self.add_head(1, 1)
             self.server.add(self.client.first(), self.request(0).size)
             self.forget(1)
             self.parse()
@@ -204,10 +230,12 @@ cdef class Link:
             data = input.data + input.start + self.parsed
             state = resp_next(p, data, buf_size(input) - self.parsed)
             if state == RESP_REQUEST:
-                one = Request(<uint32_t>p.consumed, <uint8_t>kind_of(p, data, &recent))
+                one = Request(<uint32_t>p.consumed, <uint8_t>kind_of(p, data, &recent), False)
+                one.may_ride = may_ride(p, data, recent.found)
                 self.parsed += p.consumed
             else:
-                one, self.is_broken = Request(0, BROKEN if state == RESP_BROKEN else TOO_LARGE), state == RESP_BROKEN
+                self.is_broken = state == RESP_BROKEN
+                one = Request(0, BROKEN if self.is_broken else TOO_LARGE, False)
                 if p.consumed and not self.is_broken:   # empty lines, or a part of what is too large
                     memmove(data, data + p.consumed, buf_size(input) - self.parsed - p.consumed)
                     input.end -= p.consumed
@@ -238,42 +266,76 @@ cdef class Link:
     # --- steps
     cdef bint begin_step(self) except -1:
         # Send the next step; return False if Python must take the next request.
-        cdef uint32_t count = 0, writes = self.follows_cut, most = u64_min(self.count(), self.limit)
-        cdef size_t size = 0
-        cdef uint8_t kind = READ
-        while count < most and not (count and kind in (WAIT, POP, ONCE)):
-            kind = self.request(count).kind
-            if kind > WRITE and (kind >= OWN or count and kind in (WAIT, POP, ONCE)):
-                break
-            size += self.request(count).size
-            count += 1
-            if kind != READ and kind in (WRITE, EXEC, POP, ONCE):
-                writes = count
-            elif kind == RESET or kind == STATE and self.is_anonymous:
-                break   # a cut must not discard a login, and then hold later requests to a stranger's limits
-        if not count:
+        cdef Part part = self.next_part(u64_min(self.count(), self.limit))
+        cdef Carrier carrier = self.carrier_for(&part) if part.may_ride and self.is_admitted else None
+        if not part.end:
             return False
-        self.step, self.done, self.step_bytes, self.is_writing = count, 0, size, writes > 0
+        part.writes = u64_max(part.writes, self.follows_cut)
+        self.step, self.done, self.step_bytes, self.is_writing = 0, 0, 0, part.writes > 0
         if not self.is_repeat:
             self.sent_at, self.is_repeat = self.relay.ticks, True
         self.since, self.follows_cut = self.relay.since, False
         self.limit = u64_min(2 * self.limit, STEP_REQUESTS)
-        if writes:
-            self.add_head(writes)
-        self.unfed = size - u64_min(size, COPIED_BYTES)
-        self.server.add(self.client.first(), size - self.unfed)
+        if carrier is None:
+            self.send(&part, 1)
+        else:
+            self.step, self.step_bytes = part.end, part.size
+            carrier.board(self)
         return True
 
-    cdef inline void add_head(self, uint32_t writes) noexcept:
-        cdef char digits[24]
+    cdef int extend_step(self) except -1:
+        # Tasks that share a client's connection would otherwise wait for each other's commit.
+        cdef Part part
+        if self.done + self.step < EXTENDED_REQUESTS and not self.is_cut and not self.client.is_congested():
+            part = self.next_part(u64_min(self.count(), self.limit))
+            if part.end > self.step:
+                self.send(&part, 0)
+        return 0
+
+    cdef inline Part next_part(self, uint32_t most) noexcept:
+        # Return the requests behind those in flight that can go along with them, or together.
+        cdef Part part = Part(self.step, 0, 0, True)
+        cdef uint8_t kind = READ
+        while part.end < most and not (part.end and kind in (WAIT, POP, ONCE)):
+            kind = self.request(part.end).kind
+            if kind > WRITE and (kind >= OWN or part.end and kind in (WAIT, POP, ONCE)):
+                break
+            part.may_ride &= self.request(part.end).may_ride and kind == self.request(0).kind
+            part.size += self.request(part.end).size
+            part.end += 1
+            if kind != READ and kind in (WRITE, EXEC, POP, ONCE):
+                part.writes = part.end
+            elif kind == RESET or kind == STATE and self.is_anonymous:
+                break   # a cut must not discard a login, and then hold later requests to a stranger's limits
+        return part
+
+    cdef Carrier carrier_for(self, const Part *part):
+        if self.reads is None or not part.end or part.size > RIDE_BYTES or not self.is_bound:
+            return None
+        if self.is_queueing or self.is_watching or self.muted or self.is_repeat or self.follows_cut:
+            return None
+        if self.relay.ticks < self.alone_until or not relay_may_share(self.relay):
+            return None
+        return (self.writes if part.writes else self.reads).take(self.relay)
+
+    cdef inline int send(self, const Part *part, uint32_t begins) except -1:
+        # Send these requests on the client's own connection. They begin a step, or extend it.
+        cdef size_t copied = u64_min(part.size, COPIED_BYTES)
+        if part.writes:
+            self.add_head(begins, self.done + part.writes)
+        self.may_extend = self.is_bound and part.writes == part.end and self.request(part.end - 1).kind in (WRITE, EXEC)
+        self.server.add(self.client.first() + self.step_bytes, copied)
+        self.step, self.step_bytes, self.unfed = part.end, self.step_bytes + part.size, part.size - copied
+        return 0
+
+    cdef inline void add_head(self, uint32_t begins, uint32_t writes) noexcept:
         if self.is_bound and not self.server.is_closed:
-            self.number += 1
-            reply_text(&self.server.output, b"*4\r\n$9\r\nFPL.PROXY\r\n$4\r\nSTEP\r\n")
-            reply_bulk(&self.server.output, digits, integer_format(<int64_t>self.number, digits))
-            reply_bulk(&self.server.output, digits, integer_format(writes, digits))
+            self.number += begins
+            add_step_head(&self.server.output, self.number, writes)
 
     cpdef void abandon(self) noexcept:
         self.step = self.step_bytes = self.unfed = 0
+        self.rode_in = None
         self.is_cut = self.is_waiting = False
 
     # --- replies
@@ -289,6 +351,7 @@ cdef class Link:
             if self.request(0).kind > WRITE or self.is_queueing or self.muted or self.is_within_reply:
                 self.follow(server.first(), 0 if self.is_within_reply else size)
             else:
+                self.is_admitted |= self.request(0).may_ride and server.first()[0] != c'-'
                 count = self.count_plain(&size)
             self.complete(server.first(), size, count)
             server.drop(size)
@@ -331,7 +394,7 @@ cdef class Link:
             at += line_size(data + at, size - at)
             if not self.drops_parcels and at + 2 < size:
                 self.client.add(data + at, size - at - 2)
-        elif begins(data, size, b">1\r\n+cut\r\n"):
+        elif begins(data, size, CUT_PUSH):
             self.is_cut = self.step > 0
         elif begins(data, size, b">3\r\n+waits\r\n:"):
             at = 12 + line_size(data + 12, size - 12)
@@ -397,17 +460,23 @@ cdef class Link:
     def release(self):
         self.is_held = False
 
+    def share(self, Pool reads, Pool writes):
+        self.is_admitted &= reads is self.reads
+        self.reads, self.writes = reads, writes
+
     def attach(self, End server):
+        if self.ride is not None:
+            self.ride.drop(self)
         if self.server is not None:
             self.server.link = None
             self.server.abort()
         self.server, self.unfed = server, 0
-        self.is_bound = self.must_bind = self.is_cut = self.follows_cut = self.takes_pushes = False
+        self.is_bound = self.must_bind = self.is_cut = self.follows_cut = self.takes_pushes = self.is_admitted = False
         if server is not None:
             server.link = self
 
     def take_reply(self):
-        return self.server.take() if self.reply_size() else None
+        return self.server.take() if self.ride is None and self.reply_size() else None
 
     def peek_reply(self):
         return self.server.first()[:1] if self.reply_size() or buf_size(&self.server.input) else b""
@@ -445,7 +514,7 @@ cdef class Link:
         buf_add(&input, self.client.first() + size, buf_size(&self.client.input) - size)
         buf_free(&self.client.input)
         self.client.input, self.parsed = input, self.parsed + len(request) - size
-        self.request(0)[0], self.is_repeat = Request(len(request), kind), False
+        self.request(0)[0], self.is_repeat = Request(len(request), kind, False), False
 
     def send_queue(self):
         self.server.add(self.queue.data, buf_size(&self.queue))
@@ -466,7 +535,7 @@ cdef class Link:
     def part(self):
         self.attach(None)
         self.relay.bytes -= self.buffered
-        self.buffered, self.client.link, self.on_hold = 0, None, None
+        self.buffered, self.client.link, self.on_hold, self.reads, self.writes = 0, None, None, None, None
         self.relay.starving.pop(self, None)
         if self.relay.favoured is self or not relay_is_short(self.relay):
             relay_favour_next(self.relay)

@@ -28,6 +28,8 @@ from .kinds import Words, encode, is_transient, text_of
 ASK_S = 0.25  # between two questions to a replica
 HURRY_S = 0.01  # likewise while there is no master, at first
 SILENT_S = 1.0  # after which a replica gets a new connection: the old one may lead nowhere
+NEARER_S = 0.0003  # by which a follower must be, since it adds a hop
+TRIPS_MIN = 4  # that are timed before the shortest one counts
 
 Dial = Callable[[Address, Callable[[], None] | None], End]
 """Begins to connect. The function is called for each event, unless a link takes the connection."""
@@ -63,6 +65,7 @@ class Master:
         self._epochs: dict[Address, int] = {}  # of those that have called themselves the master, while connected
         self._members: dict[Address, tuple[bytes, Address | None]] = {}  # as whom each answers: name, listed address
         self._terms: dict[Address, tuple[bytes, int]] = {}  # by each one's last answer, with its applied instance
+        self._trips: dict[Address, tuple[float, int]] = {}  # on the present connection: the shortest, and their number
         self._tasks: dict[Address, Task] = {}
         self._changed: dict[Address, Event] = {}  # for which each task waits
         self._follow(addresses)
@@ -93,6 +96,7 @@ class Master:
             finally:
                 end.abort()
                 self._changed.pop(address, None)
+                self._trips.pop(address, None)
                 self._note(address, 0)
             await sleep(ASK_S)
 
@@ -101,7 +105,7 @@ class Master:
         requests, has_answered, question = self._login(), False, [b"FPL.PROXY", b"MASTER", b"%d" % LEVEL_STEPS]
         while True:
             end.write(b"".join(encode(*words) for words in [*requests, question]))
-            replies, has_news, until = list[bytes](), False, self.now() + SILENT_S
+            replies, has_news, until, began = list[bytes](), False, self.now() + SILENT_S, self._runtime.now()
             while len(replies) <= len(requests):
                 if (value := end.take()) == MASTER_PUSH:
                     has_news = True
@@ -118,7 +122,8 @@ class Master:
                 continue
             if not self._take(address, replies):
                 return has_answered
-            has_answered = True
+            has_answered, (trip_s, count) = True, self._trips.get(address, (inf, 0))
+            self._trips[address] = min(trip_s, self._runtime.now() - began), count + 1
             requests, is_urgent = [], not self.is_there.is_set and self.now() < self.confirmed_at + 2
             changed.clear()
             if not has_news and end.take() is None:
@@ -193,6 +198,20 @@ class Master:
     def term(self) -> tuple[bytes, int]:
         """Return the name of the mastership, which is empty below LEVEL_STEPS, and an instance that it has applied."""
         return self._terms.get(self.address, (b"", 0)) if self.address else (b"", 0)
+
+    def new_binding(self) -> Words:
+        """Return the id and the term for a BIND, or nothing below LEVEL_STEPS."""
+        term, _ = self.term()
+        return [b"".join(self._runtime.random_id().to_bytes(8) for _ in range(2)), term] if term else []
+
+    def nearest(self) -> Address | None:
+        """Return a follower whose round trip is under half of the master's, or else the master."""
+        trips = {address: trip_s for address, (trip_s, count) in self._trips.items() if count >= TRIPS_MIN}
+        master_s = trips.get(self.address, 0) if self.address else 0
+        best = min(trips, key=trips.__getitem__, default=None)
+        if best is None or self._epochs.get(best) or trips[best] >= min(master_s / 2, master_s - NEARER_S):
+            return self.address
+        return best
 
     def silent_s(self) -> float:
         """Return for how long no master has answered."""

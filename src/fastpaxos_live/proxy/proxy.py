@@ -7,9 +7,10 @@ from ..host.runtime import Runtime
 from ..spec.limits import LARGE_VALUE_BYTES_MAX
 from ..text import Address
 from ._relay import End, Relay
-from .conversation import FAILOVER_S, MOVED, TICK_S, UNSURE_S, Conversation, Options, Shared
-from .kinds import Words
+from .conversation import FAILOVER_S, TICK_S, UNSURE_S, Conversation, Options, Shared
+from .kinds import MOVED, Words
 from .master import Master
+from .sharing import Sharing
 
 __all__ = ["Options", "Proxy"]
 
@@ -38,7 +39,8 @@ class Proxy:
         value_bytes_max = min(LARGE_VALUE_BYTES_MAX, options.memory_bytes // VALUE_SHARE)
         self.relay = Relay(options.memory_bytes, value_bytes_max, on_touch)
         self.master = Master(runtime, partial(self._dial, connect), addresses, login, self._move)
-        self.shared = Shared(runtime, self.relay, self.master, options)
+        self.sharing = Sharing(self.master)
+        self.shared = Shared(runtime, self.relay, self.master, self.sharing, options)
         self.clients = self.shared.clients
         self._term = b""  # at the last tick
         self._timer = runtime.call_later(TICK_S, self._tick)
@@ -61,6 +63,7 @@ class Proxy:
         self.master.close()
         for client in [*self.clients.values()]:
             client.close()
+        self.sharing.close()
 
     def _dial(self, connect: Connect, address: Address, on_change: Callable[[], None] | None) -> End:
         connect(address, end := End(self.relay, on_change))
@@ -72,12 +75,14 @@ class Proxy:
             if link.server is not None:
                 link.server.reason = MOVED
                 link.server.abort()
+        self.sharing.close()
 
     def _tick(self) -> None:
         self._timer = self._runtime.call_later(TICK_S, self._tick)
         shared, silent_s = self.shared, self.master.silent_s()
         self.relay.tick()
         self._follow_term()
+        self.sharing.tick()
         for client in [*shared.strangers]:
             client.limit_stranger(TICK_S * (silent_s < UNSURE_S))  # nobody can log in without a master
         for client in [*(self.clients.values() if silent_s > FAILOVER_S else shared.troubled)]:

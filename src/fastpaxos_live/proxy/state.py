@@ -3,6 +3,7 @@
 from .kinds import SUBSCRIBING, UNSUBSCRIBING, Words
 
 _OF_CLIENT = b"setname", b"setinfo", b"no-evict", b"no-touch"
+_NOT_SHARED = b"setname", b"no-evict", b"no-touch"
 _INVALIDATIONS = b"__redis__:invalidate"
 _NAMES_MAX = 1000  # in one request that subscribes again
 
@@ -57,6 +58,13 @@ class State:
         """Return whether it depends on the id of a connection, which a move changes."""
         redirects = any(b"redirect" in map(bytes.lower, words) for words in self._tracking)
         return redirects or _INVALIDATIONS in self.names[0]
+
+    def shared_as(self) -> tuple[bytes, ...] | None:
+        """Return the arguments of FPL.PROXY SHARE, or None if the client needs a connection of its own."""
+        if self.is_tracked() or self.is_subscriber() or any((own,) in self._settings for own in _NOT_SHARED):
+            return None
+        login = [b"default", *self.login[1:]][-2:] if self.login else []
+        return b"%d" % self.resp, self._settings.get((b"select",), [b"0"])[-1], *login
 
     def settings(self) -> list[Words]:
         """Return the requests that give a new connection this state, but for its login and its subscriptions."""

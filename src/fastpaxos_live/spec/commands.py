@@ -11,7 +11,7 @@ from .types import GROUPS as _OF_TYPES
 
 GROUPS: dict[str, list[Command]] = {}
 
-OF_PROXY = "noscript no_multi no_auth skip_slowlog"  # the id is the right
+OF_PROXY = "noscript no_multi no_auth skip_slowlog"  # an id or a password is the right
 CONDITIONS = "IFEQ value|IFNE value|IFDEQ digest|IFDNE digest"
 GROUPS["string"] = [
     Command(
@@ -402,6 +402,9 @@ GROUPS["server"] = [
         Command(
             "settle", "id term step:integer since:integer", OF_PROXY, "0.9.0",
             "Ends a bound connection, and returns the replies that its last step has had.", acl="@connection"),
+        Command(
+            "share", "protover:integer index:integer [username password]", OF_PROXY, "0.9.0",
+            "Does the work of HELLO and SELECT for a connection that clients share.", acl="@connection"),
         help_since="0.8.0"),
     container(
         "fpl.tunnel", "0.5.0", "Leads a tool that reaches only this port to another port of the cell.",

@@ -5,19 +5,21 @@ from ...host.context import Context
 from ...host.pushes.hub import Hub
 from ...spec import phrases
 from ...spec.levels import LEVEL_STEPS
+from ...spec.limits import DATABASES_MAX
 from ..arguments import BAD_INTEGER, SYNTAX, parse_integer
 from ..cell import Cell
 from ..clients import Clients
 from ..reply import LATER, CommandError, Encoded
 from ..request import Request
 from ..sentinel import Sentinel
-from ..users.access import Access
+from ..users.access import NO_AUTH, Access
 from .pubsub import may_subscribe
 
 _GAP = "NOMESSAGES this replica does not have all messages after that position"
 _BEHIND = f"NOMESSAGES this replica {phrases.BEHIND} yet"
 _NOT_SERVING = "TRYAGAIN this replica does not serve that term"
 _NOT_FINAL = "TRYAGAIN the outcome is not final yet"
+_NO_HEARTBEAT = "TRYAGAIN this replica does not follow a master"
 ID_BYTES = 16
 DRAIN_S = 1.0  # for the entries of a connection that is settled in its own term; then the proxy asks again
 
@@ -69,6 +71,23 @@ class ProxyCommands:
         self._refuse_cluster()
         self._replica.bind_client(client.conn, id, bool(options))
         client.is_proxied, client.bound_as, self._clients.bound[id] = True, id, client
+        return Encoded(OK)
+
+    async def fpl_proxy_share(self, request: Request) -> object:
+        """Prepare a shared connection, without a trace in the statistics of the clients' commands."""
+        client, (resp, database), login = request.client, map(parse_integer, request.args[2:4]), request.args[4:]
+        if resp not in (2, 3) or database is None or not 0 <= database < DATABASES_MAX or len(login) not in (0, 2):
+            raise CommandError(SYNTAX)
+        self._refuse_cluster()
+        if not await self._cell.catch_up(request):
+            raise CommandError(_NO_HEARTBEAT)
+        if login:
+            self._access.authenticate(request, *login)
+        if not self._access.is_authenticated(client) or database and not self._access.allowed(client.login, ["select"]):
+            raise CommandError(NO_AUTH)
+        client.resp, client.readonly = resp, not self._cell.is_current()  # so that no setting redirects its reads
+        self._clients.update_core(client)
+        self._replica.select_client(client.conn, database)
         return Encoded(OK)
 
     async def fpl_proxy_settle(self, request: Request) -> object:

@@ -51,6 +51,8 @@ def redacted(name: str, args: list[bytes]) -> list[bytes]:
             secret = {at + 1 + more for at, word in enumerate(args) if word.upper() == b"AUTH" for more in (0, 1)}
         case "fpl.proxy|bind" | "fpl.proxy|settle":  # the id is the right to a connection's replies
             secret = {2}
+        case "fpl.proxy|share":
+            secret = {4, 5}
         case "config|set":
             secret = {at + 1 for at in range(2, len(args)) if args[at].lower() in SECRET_SETTINGS}
         case _:

@@ -118,6 +118,8 @@ class Plan:
     slips: int = 0  # acts of `sim/faults/slips.py`, on a cell of its own after the run
     proxy: bool = False  # further clients connect through a proxy (`sim/load/proxied.py`); it needs `pushes_us`
     proxy_breaks_us: int = 0  # the mean time between two breaks of its connections; 0: there are none
+    proxy_far_us: int = 0  # by which all replicas but one are further from it
+    proxy_turn_us: int = 0  # the longest time for which it gathers requests before it sends them
     proxy_is_hasty: bool = False  # its waits end within a run
     outcomes_max: int = OUTCOMES_MAX  # of its connections, at each replica
     outcomes_bytes_max: int = OUTCOMES_BYTES_MAX

@@ -37,19 +37,22 @@ FICKLE = b"return ARGV[1] == 'write' and redis.call('INCR', KEYS[1]) or tonumber
 class _Upstream:
     """A connection of the proxy to a replica."""
 
-    def __init__(self, world: World, id: int, end: End) -> None:
-        self.world, self.id, self.end = world, id, end
+    def __init__(self, world: World, id: int, end: End, delay_us: int) -> None:
+        self.world, self.id, self.end, self._delay_us = world, id, end, delay_us
         self.link: Link | None = None
         self.asked: deque[Request] = deque()  # of the history
         self._is_shut = False
 
     def on_data(self, link: Link, data: bytes) -> None:
-        if self.link is not None:
+        self.world.after(self._delay_us, self._arrive, data)
+
+    def _arrive(self, data: bytes) -> None:
+        if not self.end.is_closed:
             self.end.feed(data)
 
     def on_closed(self, link: Link) -> None:
         self.link = None
-        self.end.abort()
+        self.world.after(self._delay_us, self.end.abort)
 
     def carry(self) -> None:
         if self.link is not None and self.end.is_closed:
@@ -64,7 +67,8 @@ class _Upstream:
     def cut(self, notice_us: int) -> None:
         """Break the connection. The replica notices that later, and may get more requests until then."""
         if (link := self.link) is not None:
-            self.on_closed(link)
+            self.link = None
+            self.end.abort()
             self.world.after(notice_us, link.post, "close_client", link)
 
 
@@ -101,6 +105,8 @@ class ProxyMachine:
         self._proxy: Proxy | None = None
         self._random = Random(f"{world.seed} breaks of the proxy")
         self._has_had_horizon = False
+        self._near = Random(f"{world.seed} place of the proxy").randint(1, world.plan.replicas)
+        self.counts: dict[bytes, int] = {}  # of each sharer's key, as far as it has had replies
 
     def boot_us(self) -> int:
         return self._world.now
@@ -115,7 +121,7 @@ class ProxyMachine:
                 [Address("machine", number) for number in range(1, world.plan.replicas + 1)],
                 HASTY if world.plan.proxy_is_hasty else PATIENT,
                 connect=lambda address, end: world.after(world.network.delay(), self._connect, address, end),
-                on_touch=lambda: world.after(0, self._carry),
+                on_touch=lambda: world.after(self._random.randint(0, world.plan.proxy_turn_us), self._carry),
             )
             if world.plan.proxy_breaks_us:
                 self._break()
@@ -138,6 +144,7 @@ class ProxyMachine:
         assert self._proxy is not None
         world, random = self._world, self._random
         busy = [link.server for link in self._proxy.clients if link.server is not None and link.step]
+        busy += [link.ride.end for link in self._proxy.clients if link.ride is not None]
         if busy and isinstance(upstream := random.choice(busy).socket, _Upstream):
             world.count("proxied_break")
             upstream.cut(random.choice((0, 50_000)))
@@ -153,7 +160,8 @@ class ProxyMachine:
         if node is None or node.replica is None:
             end.abort()
             return
-        end.socket = upstream = _Upstream(self._world, self._id, end)
+        delay_us = self._world.plan.proxy_far_us * (node.id != self._near)
+        end.socket = upstream = _Upstream(self._world, self._id, end, delay_us)
         upstream.link = Link(upstream, node)
         upstream.link.post("open_client", upstream.link)
         end.connected()
@@ -162,6 +170,11 @@ class ProxyMachine:
         assert self._proxy is not None
         relay = self._proxy.relay
         touched, relay.touched = relay.touched, []
+        for end in touched:
+            if (one := self._proxy.sharing.connections.get(end)) and one.carrier and one.carrier.riders:
+                self._world.count("proxied_ride" if one.bound_as else "proxied_near_ride")
+                if len(one.carrier.riders) > 1:
+                    self._world.count("proxied_shared_step")
         for end in touched:
             end.is_touched = False
             if end.socket is not None:
@@ -233,6 +246,17 @@ class ProxiedWriter(_Proxied):
             raise Violation("the proxy has closed a client that only reads and writes")
 
     def step(self) -> None:
+        self._begin_some()
+        if self.random.random() < 0.3:  # as another task does on the same connection, which may extend the step
+            self.world.after(self.random.randrange(3000), self._begin_more, self.link)
+
+    def _begin_more(self, link: object) -> None:
+        if link is self.link and self.readers and self.world.now < self.world.load_until:
+            heard_at = self._heard_at
+            self._begin_some()
+            self._heard_at = heard_at
+
+    def _begin_some(self) -> None:
         kinds = self._incr, self._read, self._script, self._pop, self._around, self._transaction, self._watched
         rare = self._mimic, self._fickle, self._empty, self._spoiled, self._long_read
         for _ in range(self.random.choice((1, 1, 2, 5))):
@@ -319,6 +343,40 @@ class ProxiedWriter(_Proxied):
         self._transaction(partial(self._expect, None))
 
 
+class ProxiedSharer(ProxiedWriter):
+    """Takes only short steps, which share connections. It also reads the keys of the others, and none is stale."""
+
+    def begin(self) -> None:
+        super().begin()
+        self._count = first = 1_000_000 * self.id  # so that the reply to another one is wrong
+        self.ask(((b"INCRBY", self._key, b"%d" % first), partial(self._expect, first)))
+
+    def _connect(self) -> None:
+        self.resp = 2
+        super()._connect()
+
+    def pause_us(self) -> int:
+        return super().pause_us() // 2
+
+    def step(self) -> None:
+        kind = self.random.choice((self._incr, self._read, self._read_other))
+        for _ in range(self.random.choice((1, 1, 3))):
+            kind()
+
+    def _counted(self, reply: Any) -> None:
+        super()._counted(reply)
+        self.machine.counts[self._key] = self._count
+
+    def _read_other(self) -> None:
+        key, least = self.random.choice([*self.machine.counts.items()] or [(self._key, self._count)])
+
+        def take(reply: Any) -> None:
+            if not (isinstance(reply, bytes) and reply.isdigit() and least <= int(reply) < least + 100_000):
+                raise Violation(f"a client of the proxy reads {reply!r:.80}, although {least} was acknowledged")
+
+        self.ask(((b"GET", key), take))
+
+
 class ProxiedClient(Client):
     """A client of the history that connects to the proxy, and never loses its patience."""
 
@@ -359,7 +417,7 @@ class ProxiedClient(Client):
 
 def proxied_clients(world: World, first_id: int, messages: Messages) -> tuple[Client, list[Pushed]]:
     """Return the clients of a plan with a proxy: that of the history, and the others."""
-    kinds = ProxiedWriter, ProxiedWriter, ProxiedSubscriber, ProxiedSubscriber
+    kinds = ProxiedWriter, ProxiedWriter, ProxiedSubscriber, ProxiedSubscriber, *[ProxiedSharer] * 3
     clients = [kind(world, id, messages) for id, kind in enumerate(kinds, first_id)]
     recorded, machine = ProxiedClient(world, world.plan.clients), ProxyMachine(world, first_id)
     recorded.machine = machine

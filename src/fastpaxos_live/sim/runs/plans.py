@@ -673,6 +673,8 @@ def proxy_plan(random: Draws) -> Plan:
         plan, proxy=True, sessions=0.0,  # the clients of sessions would flush the keys of the others
         clients=max(plan.clients, 1), proxy_is_hasty=random["proxy_is_hasty"].random() < 0.2,
         proxy_breaks_us=random["proxy_breaks_us"].choice((0, 30_000, 200_000)),
+        proxy_far_us=random["proxy_far_us"].choice((0, 2000, 8000)),
+        proxy_turn_us=random["proxy_turn_us"].choice((0, 2000)),
         outcomes_max=random["outcomes_max"].choice((1, 2, *[plan.outcomes_max] * 3)),
         outcomes_bytes_max=random["outcomes_bytes_max"].choice((20, *[plan.outcomes_bytes_max] * 4)),
         snapshot_us=random["snapshot_us"].choice((0, 0, 300_000)))
