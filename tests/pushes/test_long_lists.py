@@ -1,12 +1,15 @@
 """What a connection has built a piece at a time, one request renews, lists and ends."""
 
 import re
+from itertools import product
 
 import pytest
 from tests.pushes.talking import Talking
 
+from fastpaxos_live.codec.glob import Glob
 from fastpaxos_live.host.pushes import channels
 from fastpaxos_live.host.pushes.audience import STEP_NAMES
+from fastpaxos_live.host.pushes.patterns import Sieve
 from fastpaxos_live.service import client_lists
 from fastpaxos_live.service.commands import pubsub
 from fastpaxos_live.spec.pushes import SUBSCRIPTIONS_MAX
@@ -98,6 +101,23 @@ def test_all_channels_are_listed(cell, monkeypatch):
     assert ask(cell, "admin", b"PUBSUB", b"CHANNELS", b"*.1?").startswith(b"*10\r\n")
     numbers = b"return #redis.call('PUBSUB', 'NUMSUB', unpack(ARGV))"
     assert ask(cell, "admin", b"EVAL", numbers, b"0", *rooms(SOME)) == b":%d\r\n" % (2 * SOME)
+
+
+def test_only_channels_with_the_literal_parts_of_a_pattern_are_compared_with_it(cell, monkeypatch):
+    compared = []
+    monkeypatch.setattr(pubsub, "matches", lambda glob, size, name: compared.append(name) or glob.matches(name))
+    ask(cell, "a", b"SUBSCRIBE", *rooms(SOME))
+    for pattern, count in (b"room.*", SOME), (b"*.7", 1), (b"*m.300*", 11):
+        assert ask(cell, "admin", b"PUBSUB", b"CHANNELS", pattern).startswith(b"*%d\r\n" % count)
+    assert len(compared) == 11
+
+
+def test_a_sieve_loses_no_name_that_matches():
+    names = [bytes(letters) for size in range(4) for letters in product(b"ab]*", repeat=size)]
+    for pattern in (bytes(letters) for size in range(5) for letters in product(b"ab*?[]\\", repeat=size)):
+        sieve, matches = Sieve(pattern), Glob(pattern).matches
+        passed = sieve.sift(names)
+        assert [*filter(matches, names)] == (passed if sieve.is_exact else [*filter(matches, passed)]), pattern
 
 
 def test_other_lists_fit_into_one_request(cell):

@@ -1,5 +1,7 @@
 """Replies in RESP, the protocol of Redis."""
 
+from collections.abc import Sequence
+
 OK = b"+OK\r\n"
 TYPE_NAMES = b"none", b"string", b"hash", b"set", b"list", b"zset", b"stream"  # by TYPE_NONE and so on
 SHOWN_BYTES_MAX = 128  # of a request, in an error about it
@@ -28,6 +30,13 @@ def line(text: bytes) -> bytes:
 def bulk(value: bytes) -> bytes:
     """Return a value as a reply."""
     return b"$%d\r\n%b\r\n" % (len(value), value)
+
+
+def bulks(values: Sequence[bytes]) -> bytes:
+    """Return many values as replies, one after the other, without a step of Python for each."""
+    fields: list[int | bytes] = [0] * (2 * len(values))
+    fields[::2], fields[1::2] = map(len, values), values
+    return b"$%d\r\n%b\r\n" * len(values) % tuple(fields)
 
 
 def array(parts: list[bytes]) -> bytes:

@@ -12,6 +12,7 @@ from dataclasses import dataclass, field
 from ...codec.glob import Glob, pattern_work
 
 LITERAL_BYTES_MAX = 64  # of a part in the index
+SEARCHED_BYTES_MAX = 256  # of a name in which a Sieve looks for a middle, since nothing counts that work
 WINDOWS_MAX = 8192  # parts of one channel that are looked up as middles
 WINDOWS_EACH = 16  # so many of these cost less than the test of a pattern
 
@@ -48,6 +49,22 @@ def _ends(pattern: bytes) -> tuple[bytes, bytes]:
 def _middles(pattern: bytes) -> list[bytes]:
     """Return the literal parts between the two ends. Each name that matches has all of them."""
     return [part[:LITERAL_BYTES_MAX] for part in _WILD.split(pattern)[1:-1] if part]
+
+
+class Sieve:
+    """The literal parts of one pattern, which rule out most of many names at a small part of a Glob's cost."""
+
+    def __init__(self, pattern: bytes) -> None:
+        self._prefix, self._suffix = _ends(pattern)
+        self._middle = max(_middles(pattern), key=len, default=b"")
+        self.is_exact = pattern == self._prefix + b"*" + self._suffix  # all names that pass it match
+        self._least = len(pattern) - 1 if self.is_exact else 0  # or else the ends overlap
+
+    def sift(self, names: Iterable[bytes]) -> list[bytes]:
+        """Return some of the names, among which are all that match."""
+        prefix, suffix, middle, least = self._prefix, self._suffix, self._middle, self._least
+        with_ends = [name for name in names if name.startswith(prefix) and name.endswith(suffix) and len(name) >= least]
+        return [name for name in with_ends if len(name) > SEARCHED_BYTES_MAX or middle in name] if middle else with_ends
 
 
 def _count_down(lengths: dict[int, int], length: int) -> None:

@@ -5,7 +5,7 @@ from collections.abc import Iterator, Sequence
 from itertools import groupby
 
 from ...codec.glob import Glob, pattern_work
-from ...codec.reply import bulk
+from ...codec.reply import bulk, bulks
 from ...codec.slots import key_slot
 from ...codec.users import Demand, Grant, Rule
 from ...host.cluster.agent import Agent
@@ -13,7 +13,7 @@ from ...host.pushes.audience import CHANNEL, PATTERN, SHARD, STEP_NAMES
 from ...host.pushes.channels import TooMany
 from ...host.pushes.hub import Hub
 from ...host.pushes.outlets import Listener
-from ...host.pushes.patterns import matches
+from ...host.pushes.patterns import Sieve, matches
 from ...interfaces import ReplicaDriver
 from ...spec import rights
 from ...spec.cluster import OWNER_SELF
@@ -170,20 +170,22 @@ class PubsubCommands:
             raise CommandError.of(ERR_LISTED % LISTED_MAX)
         if len(names) > STEP_NAMES:
             yield  # so that no request holds a copy of the names while it waits for its turn
-        glob = Glob(args[2]) if len(args) == 3 else None
+        pattern = args[2] if len(args) == 3 else b"*"
+        glob, sieve = Glob(pattern), Sieve(pattern)
         reply = bytearray()
         count = 0
-        work = 0
-        for name in [*names]:
-            if glob is None or matches(glob, len(args[2]), name):
-                reply += bulk(name)
-                count += 1
-            if len(reply) > REPLY_BYTES_MAX:
-                raise CommandError.of(ERR_CHANNELS_REPLY % REPLY_BYTES_MAX)
-            work += _NAME_WORK + (0 if glob is None else pattern_work(len(args[2]), len(name)) - glob.work)
-            if work > _NAME_WORK * STEP_NAMES:
-                work = 0
+        for number, some in enumerate(slices([*names])):
+            if number:
                 yield
+            found = some if pattern == b"*" else sieve.sift(some)
+            if not sieve.is_exact:
+                found = yield from _matching(glob, len(pattern), found)
+            is_too_long = len(reply) + sum(map(len, found)) > REPLY_BYTES_MAX
+            if not is_too_long:
+                reply += bulks(found)
+            if is_too_long or len(reply) > REPLY_BYTES_MAX:
+                raise CommandError.of(ERR_CHANNELS_REPLY % REPLY_BYTES_MAX)
+            count += len(found)
         return Encoded(b"*%d\r\n" % count + reply)
 
     def _numbers(self, names: Sequence[bytes], kind: int) -> Steps[object]:
@@ -217,6 +219,20 @@ class PubsubCommands:
             self._hub.tracking.invalidate_all()
         elif channels.receivers[SHARD] and (owners := self._replica.cluster_map()):
             channels.keep_shards(lambda name: owners[key_slot(name)] == OWNER_SELF)
+
+
+def _matching(glob: Glob, size: int, names: Sequence[bytes]) -> Steps[list[bytes]]:
+    # Returns the names that match a pattern of that size.
+    found = []
+    work = 0
+    for name in names:
+        if matches(glob, size, name):
+            found.append(name)
+        work += _NAME_WORK + pattern_work(size, len(name)) - glob.work
+        if work > _NAME_WORK * STEP_NAMES:
+            work = 0
+            yield
+    return found
 
 
 def _may_hear(grant: Grant | None, listener: Listener) -> bool:
