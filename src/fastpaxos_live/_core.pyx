@@ -251,6 +251,14 @@ cdef class Replica(LogInterface):
     def users_revision(self) -> int:
         return users_revision(self.state.access.users.table.data, buf_size(&self.state.access.users.table))
 
+    def rule_places(self, bytes table not None) -> bytes:
+        cdef Buf places
+        memset(&places, 0, sizeof(Buf))
+        try:
+            return places.data[:buf_size(&places)] if users_place_rules(table, len(table), &places) else b""
+        finally:
+            buf_free(&places)
+
     def drain_denials(self) -> list:
         cdef Buf *noted = &self.state.access.denials
         cdef Denial one

@@ -115,7 +115,7 @@ def test_a_name_that_is_used_again_is_another_user(core: str) -> None:
 def test_requirepass_counts_until_the_default_user_gets_other_passwords(core: str) -> None:
     cell = Guarded(core, b"top")
     cell.connect(cell.serving, "AUTH top", "ACL SETUSER u", "ACL SETUSER default -flushall")
-    stored = Book.of(cell.services[cell.serving].access.gate.users().rest).users[b"default"]
+    stored = Book(cell.services[cell.serving].access.gate.users())[b"default"]
     assert stored.nopass and not stored.hashes  # so a replica that starts with another one demands that
     assert cell.connect(cell.serving).ask("PING") == NO_AUTH
     assert cell.connect(cell.serving, "AUTH top").ask("FLUSHALL").startswith(b"-NOPERM")

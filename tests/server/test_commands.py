@@ -2,15 +2,14 @@
 
 import os
 import resource
-import sys
 from dataclasses import replace
 from pathlib import Path
-from types import FrameType
 from typing import Any
 
 import pytest
 from structlog.testing import capture_logs
 from tests.kit.solo import WALL_MS, Solo, cell_of
+from tests.kit.steps import Steps
 
 from fastpaxos_live.codec.slots import key_slot
 from fastpaxos_live.host.saving import Saving
@@ -485,25 +484,6 @@ def test_replies_in_both_protocols() -> None:
 )
 def test_integers_as_redis_reads_them(text: bytes, number: int | None) -> None:
     assert parse_integer(text) == number
-
-
-class Steps:
-    """Counts the steps of Python's machine inside the `with` block: the cost of a handler, on any computer."""
-
-    def __init__(self) -> None:
-        self.count = 0
-
-    def __enter__(self) -> Steps:
-        sys.settrace(self._trace)
-        return self
-
-    def __exit__(self, *error: object) -> None:
-        sys.settrace(None)
-
-    def _trace(self, frame: FrameType, event: str, arg: object) -> Any:
-        frame.f_trace_opcodes, frame.f_trace_lines = True, False
-        self.count += event == "opcode"
-        return self._trace
 
 
 NAMES = [b"client|list"] * (CALL_ARGUMENTS_MAX - 2)

@@ -9,8 +9,11 @@ A category grants one of this project's own commands only together with the Redi
 rule also holds for users that earlier releases have stored. Matching keys has a budget for each request, as KEYS has.
 """
 
-from collections.abc import Callable, Iterator, Sequence
+from array import array as numbers
+from bisect import bisect_left
+from collections.abc import Callable, Collection, Iterator, Sequence
 from functools import cache, cached_property
+from itertools import compress
 from typing import NamedTuple
 
 from ..spec import rights as spec
@@ -27,6 +30,8 @@ from .reply import array, bulk
 ARGUMENT_BYTES = 1024  # the least value_bytes_max
 
 _HEAD, _LOGIN, _RULE = packing(spec.UsersHead), packing(spec.LoginRecord), packing(spec.RuleRecord)
+_WORDS = _LOGIN.size // 4  # of a LoginRecord
+_USER, _FIRST = 2, 4  # the words with these fields
 _SHOWING = {b"GET", b"IFEQ", b"IFNE", b"IFDEQ", b"IFDNE"}  # options of SET: a condition tests a guess of the value
 _TEST_WORDS = {b"VALUE": 4, b"VERSION": 4, b"EPOCH": 3}  # of a test in FPL.MULTIOP; the others have 2
 
@@ -51,17 +56,6 @@ FREE = Grant(spec.DEFAULT_USER, True)  # of the default user, until there is a t
 _OF_CELL = Grant(0, False)
 
 
-def table_encode(revision: int, grants: Sequence[tuple[Grant, Sequence[int]]], rest: bytes) -> bytes:
-    """Return the table for these users, each with its logins."""
-    records: list[tuple[int, ...]] = []
-    rules: list[bytes] = []
-    for grant, logins in grants:
-        records += [(login, grant.user, grant.is_free, len(rules), len(grant.rules)) for login in logins]
-        rules += [_RULE.pack(kind, bits, len(text)) + text for kind, bits, text in grant.rules]
-    packed = [_LOGIN.pack(*record) for record in sorted(records)]
-    return b"".join([_HEAD.pack(revision, len(packed), len(rules)), *packed, *rules, rest])
-
-
 def table_revision(table: bytes) -> int:
     """Return the revision of a table; 0 without one."""
     return int.from_bytes(table[:8], "little") if len(table) >= _HEAD.size else 0
@@ -75,25 +69,49 @@ def request_of(table: bytes, revision: int, flags: int) -> bytes:
     return array([bulk(b"FPL.EXEC"), *map(bulk, parts)])
 
 
-class Users:
-    """The users in force at one replica."""
+def rule_places(table: bytes) -> bytes:
+    """Return where each rule of a table begins, and where the last one ends, as u32. Nothing for an invalid table."""
+    if len(table) < _HEAD.size:
+        return b""
+    _, logins, rules = _HEAD.unpack_from(table)
+    places = [_HEAD.size + logins * _LOGIN.size]
+    for _ in range(rules):
+        text_at = places[-1] + _RULE.size
+        if text_at > len(table) or (size := _RULE.unpack_from(table, places[-1])[2]) > PATTERN_BYTES_MAX:
+            return b""
+        places.append(text_at + size)
+    if places[-1] > len(table):
+        return b""
+    is_valid = all(first + own <= rules for *_, first, own in _LOGIN.iter_unpack(table[_HEAD.size : places[0]]))
+    return numbers("I", places).tobytes() if is_valid else b""
 
-    def __init__(self, table: bytes, configured: int) -> None:
-        """Take a table, and the login with the replica's `requirepass`; LOGIN_ANONYMOUS without one."""
+
+class Users:
+    """The users in force at one replica. A table may have thousands, so only those that are asked for are decoded."""
+
+    def __init__(self, table: bytes, configured: int, places_in: Callable[[bytes], bytes] = rule_places) -> None:
+        """Take a table, and the login with the replica's `requirepass`; LOGIN_ANONYMOUS without one.
+
+        `places_in` may be the `rule_places` of a core.
+        """
         self.table, self.configured = table, configured
         self.revision = table_revision(table)
+        self._places_in = places_in
+        self._grants = {} if table else {spec.LOGIN_ANONYMOUS: FREE}  # by login, as far as they are decoded
 
     @cached_property
-    def _parts(self) -> tuple[dict[int, Grant], bytes]:
-        try:
-            return _decode(self.table) if self.table else ({spec.LOGIN_ANONYMOUS: FREE}, b"")
-        except ValueError:  # then nobody has a right
-            return {}, b""
+    def _places(self) -> Sequence[int]:
+        return memoryview(self._places_in(self.table)).cast("I")
+
+    @cached_property
+    def _records(self) -> memoryview:
+        # If the table is invalid, nobody has a right.
+        return memoryview(self.table[_HEAD.size : self._places[0]] if self._places else b"")
 
     @property
     def rest(self) -> bytes:
         """The part of the table that no core reads."""
-        return self._parts[1]
+        return self.table[self._places[-1] :] if self._places else b""
 
     def grant_of(self, login: int) -> Grant | None:
         """Return the rights of a login. The configured password takes the place of the default user's `nopass`."""
@@ -105,40 +123,74 @@ class Users:
             return FREE
         if login <= spec.LOGIN_ANONYMOUS != self.configured:
             return None
-        grants = self._parts[0]
         is_default = login in (self.configured, spec.LOGIN_UNNAMED)
-        return grants.get(login) or (grants.get(spec.LOGIN_ANONYMOUS) if is_default else None)
+        return self._listed(login) or (self._listed(spec.LOGIN_ANONYMOUS) if is_default else None)
 
     def grant_of_user(self, user: int) -> Grant | None:
         """Return the rights of a user by its id, or None if it can't log in."""
-        return next((grant for grant in self._parts[0].values() if grant.user == user), None)
+        if not self.table:
+            return FREE if user == FREE.user else None
+        return next((self._listed(_logins(self._records)[at]) for at in self._records_of({user})), None)
+
+    def has_names(self) -> bool:
+        """Return whether this is a valid table in which the rules of each user begin with its name."""
+        return len(self._places) == 1 or len(self._places) > 1 and self._rule(0).kind == spec.RULE_NAME
+
+    def changed(
+        self, revision: int, dropped: Collection[int], added: Sequence[tuple[Grant, Sequence[int]]], rest: bytes
+    ) -> bytes:
+        """Return a table without the users that have these ids, and with further users, each with its logins."""
+        records, gaps = bytearray(self._records), set()
+        for at in reversed([*self._records_of(dropped)]):
+            gaps.add(_LOGIN.unpack_from(records, at * _LOGIN.size)[3:])
+            del records[at * _LOGIN.size : (at + 1) * _LOGIN.size]
+        rules, moved = self._rules_without(sorted(gap for gap in gaps if gap[1]))
+        with memoryview(records) as view, view.cast("I") as words:
+            words[_FIRST::_WORDS] = numbers("I", map(moved.__getitem__, words[_FIRST::_WORDS]))
+        total = moved[-1]
+        for grant, logins in added:
+            for login in logins:
+                at = bisect_left(_logins(records), login) * _LOGIN.size
+                records[at:at] = _LOGIN.pack(login, grant.user, grant.is_free, total, len(grant.rules))
+            rules += [_RULE.pack(kind, bits, len(text)) + text for kind, bits, text in grant.rules]
+            total += len(grant.rules)
+        return b"".join([_HEAD.pack(revision, len(records) // _LOGIN.size, total), records, *rules, rest])
+
+    def _rules_without(self, gaps: Sequence[tuple[int, ...]]) -> tuple[list[bytes], list[int]]:
+        # Takes the first rule and the number of each gap. Returns the rules between them, and the new index for each
+        # old one and for the end.
+        places = self._places or [0]
+        parts: list[bytes] = []
+        moved: list[int] = []
+        kept = 0
+        for first, size in (*gaps, (len(places) - 1, 1)):
+            parts.append(self.table[places[len(moved)] : places[first]])
+            begin, kept = kept, kept + first - len(moved)
+            moved += range(begin, kept)
+            moved += [kept] * size
+        return parts, moved
+
+    def _records_of(self, users: Collection[int]) -> Iterator[int]:
+        ids = self._records.cast("I")[_USER::_WORDS]
+        return compress(range(len(ids)), map(users.__contains__, ids))
+
+    def _listed(self, login: int) -> Grant | None:
+        if login not in self._grants:
+            logins = _logins(self._records)
+            if (at := bisect_left(logins, login)) == len(logins) or logins[at] != login:
+                return None
+            _, user, is_free, first, own = _LOGIN.unpack_from(self._records, at * _LOGIN.size)
+            self._grants[login] = Grant(user, bool(is_free), tuple(map(self._rule, range(first, first + own))))
+        return self._grants[login]
+
+    def _rule(self, index: int) -> Rule:
+        at, end = self._places[index : index + 2]
+        kind, bits, _ = _RULE.unpack_from(self.table, at)
+        return Rule(kind, bits, self.table[at + _RULE.size : end])
 
 
-def _decode(table: bytes) -> tuple[dict[int, Grant], bytes]:
-    # Raises ValueError.
-    if len(table) < _HEAD.size:
-        raise ValueError
-    _, logins, count = _HEAD.unpack_from(table)
-    at = end = _HEAD.size + logins * _LOGIN.size
-    rules = []
-    for _ in range(count):
-        if at + _RULE.size > len(table):
-            raise ValueError
-        kind, bits, size = _RULE.unpack_from(table, at)
-        at += _RULE.size + size
-        if size > PATTERN_BYTES_MAX:
-            raise ValueError
-        rules.append(Rule(kind, bits, table[at - size : at]))
-    if at > len(table):
-        raise ValueError
-    records = list(_LOGIN.iter_unpack(table[_HEAD.size : end]))
-    if any(first + count > len(rules) for *_, first, count in records):
-        raise ValueError
-    grants = {
-        login: Grant(user, bool(is_free), tuple(rules[first : first + count]))
-        for login, user, is_free, first, count in records
-    }
-    return grants, table[at:]
+def _logins(records: bytearray | memoryview) -> Sequence[int]:
+    return memoryview(records).cast("Q")[:: _LOGIN.size // 8]
 
 
 # --- what a request needs

@@ -32,7 +32,7 @@ from typing import Protocol
 
 import msgspec
 
-from ..codec.users import Users, table_revision
+from ..codec.users import Users
 from ..disk.files import PASSING, TRANSIENT
 from ..peers.lineage import is_restored
 from ..spec.limits import INSTANCE_MAX, USERS_AT
@@ -64,9 +64,9 @@ class LogWriter(Protocol):
         """Return the log position up to which this writer's finished syncs reach; 0: there was none."""
 
 
-def settings_in(table: bytes) -> dict[str, str]:
+def settings_in(users: Users) -> dict[str, str]:
     """Return the logged settings in a table of users."""
-    rest = Users(table, 0).rest
+    rest = users.rest
     parts = msgspec.msgpack.decode(rest, type=list[msgspec.Raw]) if rest else []
     return msgspec.msgpack.decode(parts[2], type=dict[str, str]) if len(parts) > 2 else {}
 
@@ -133,7 +133,8 @@ class LogTuning:
             self.task = self._context.spawn(self._change)
 
     def _read(self, table: bytes) -> None:
-        logged, self._revision = settings_in(table), table_revision(table)
+        users = Users(table, 0, self._replica.rule_places)
+        logged, self._revision = settings_in(users), users.revision
         tried = tried_in(logged, self.generation)
         policy = tried.get(FSYNC_POLICY) or logged_fsync(logged, self._configured, self.generation)
         self._wanted, self.is_fsync_logged = policy or self._configured, policy is not None

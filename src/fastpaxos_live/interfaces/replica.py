@@ -390,6 +390,9 @@ class ReplicaDriver(LogInterface, ReplicaTools, ReplicaCluster, Protocol):
     def users_revision(self) -> int:
         """Return the revision of that table, or 0."""
 
+    def rule_places(self, table: bytes) -> bytes:
+        """Return what `codec.users.rule_places` does, for any table. The compiled core takes nanoseconds for a rule."""
+
     def drain_denials(self) -> list[Denial]:
         """Return the requests that were refused for their user since the last call, at most the last DENIALS_MAX."""
 

@@ -12,8 +12,9 @@ once, and gives each only the parts that it uses.
 from collections.abc import Callable
 from typing import NamedTuple
 
+from ..codec.users import Users
 from ..config.cell import CellConfig
-from ..config.logged import POLICY
+from ..config.logged import EVENTS, POLICY
 from ..config.members import with_seats
 from ..config.memory import clients_limit
 from ..config.settings import BY_NAME
@@ -248,7 +249,7 @@ class Service:
     def _connect_to_host(self) -> None:
         host = self._host
         self.hub.on_users = self._on_users
-        self.hub.events_in = lambda table: settings_in(table).get("notify-keyspace-events")
+        self.hub.events_in = self._events_in
         self.agent.on_change = self.pubsub.follow_map
         self.agent.issue_ticket(self._system.secret)
         self.agent.listen_to(self.hub)
@@ -340,6 +341,9 @@ class Service:
         # The notice of a table may not have come yet.
         if self._followed != (self._host.data_dir.meta.generation, self._host.context.replica.users_revision()):
             self.follow_settings()
+
+    def _events_in(self, table: bytes) -> str | None:
+        return settings_in(Users(table, 0, self._host.context.replica.rule_places)).get(EVENTS)
 
     def _on_users(self) -> None:
         self.follow_settings()

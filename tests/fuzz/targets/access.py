@@ -53,10 +53,10 @@ class Rules(Target):
             book.change(b"u", rules, b"")
         except BadRule:
             return
-        if not _is_ambiguous(user := book.users[b"u"]):
+        if not _is_ambiguous(user := book[b"u"]):
             copy.change(b"u", user.text().split(b" "), b"")
             user.payloads = user.flags()[-1]  # the default has a name there
-            assert copy.users[b"u"] == user
+            assert copy[b"u"] == user
         reference, compiled = (self._replies(core, rules) for core in CORES)
         assert reference == compiled
 

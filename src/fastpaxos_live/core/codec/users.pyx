@@ -67,10 +67,31 @@ cdef void users_load(Users *users, const char *table, size_t size) noexcept nogi
 
 
 cdef bint users_read(Users *users, const char *table, size_t size) noexcept nogil:
+    cdef const uint32_t *at
+    cdef RuleRecord record
+    cdef UsersHead head
+    cdef Buf places
+    cdef uint32_t i
+    memset(&places, 0, sizeof(Buf))
+    cdef bint is_valid = users_place_rules(table, size, &places)
+    if is_valid:
+        memcpy(&head, table, sizeof(UsersHead))
+        at = <const uint32_t *>places.data
+        for i in range(head.rules):
+            memcpy(&record, table + at[i], sizeof(RuleRecord))
+            users_add_rule(users, &record, table + at[i] + sizeof(RuleRecord))
+        users.logins, users.count = <const LoginRecord *>(table + sizeof(UsersHead)), head.logins
+    buf_free(&places)
+    return is_valid
+
+
+cdef bint users_place_rules(const char *table, size_t size, Buf *places) noexcept nogil:
+    # Add where each rule begins, and where the last one ends, as uint32_t. Return False if the table is invalid.
     cdef UsersHead head
     cdef RuleRecord record
+    cdef LoginRecord login
     cdef uint64_t at
-    cdef uint32_t i, _
+    cdef uint32_t i, place, _
     if size < sizeof(UsersHead):
         return False
     memcpy(&head, table, sizeof(UsersHead))
@@ -79,16 +100,18 @@ cdef bint users_read(Users *users, const char *table, size_t size) noexcept nogi
         if at + sizeof(RuleRecord) > size:
             return False
         memcpy(&record, table + at, sizeof(RuleRecord))
-        at += sizeof(RuleRecord)
-        if record.size > PATTERN_BYTES_MAX or at + record.size > size:
+        if record.size > PATTERN_BYTES_MAX:
             return False
-        users_add_rule(users, &record, table + at)
-        at += record.size
+        place = <uint32_t>at
+        buf_add(places, &place, sizeof(place))
+        at += sizeof(RuleRecord) + record.size
     if at > size:
         return False
-    users.logins, users.count = <const LoginRecord *>(table + sizeof(UsersHead)), head.logins
+    place = <uint32_t>at
+    buf_add(places, &place, sizeof(place))
     for i in range(head.logins):
-        if <uint64_t>users.logins[i].first + users.logins[i].count > head.rules:
+        memcpy(&login, table + sizeof(UsersHead) + i * sizeof(LoginRecord), sizeof(LoginRecord))
+        if <uint64_t>login.first + login.count > head.rules:
             return False
     return True
 

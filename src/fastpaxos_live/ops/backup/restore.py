@@ -10,6 +10,7 @@ from itertools import count
 from pathlib import Path
 from typing import NamedTuple
 
+from ...codec.users import Users
 from ...config.cell import CellConfig, ConfigError, ReplicaConfig, config_file_text, load_config, parse_config
 from ...config.environment import variable_of
 from ...config.fsync import FsyncPolicy
@@ -45,7 +46,7 @@ DATA = re.compile(r"""^([ \t]*data[ \t]*=[ \t]*)("([^"\\\n]|\\.)*"|'[^'\n]*')"""
 
 def settings_of(backup: Readable) -> tuple[dict[str, str], dict[str, str]]:
     """Return the settings in a verified backup that a restored cell inherits, and those that it ignores."""
-    logged = settings_in(dict(beside_users(backup)).get(b"users", b""))
+    logged = settings_in(Users(dict(beside_users(backup)).get(b"users", b""), 0))
     names = [name for name in OF_CELL if name in logged and (name != "maxmemory" or has_limit(logged))]
     inherited = {name: logged[name] for name in names if not BY_NAME[name].use.is_for_operators}
     inherited |= {OBEYS: "no"} if logged.get(OBEYS) == "no" else {}

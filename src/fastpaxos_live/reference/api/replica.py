@@ -5,6 +5,7 @@ from itertools import islice
 from typing import Any
 
 from ... import interfaces
+from ...codec.users import rule_places
 from ...spec.limits import (
     BACKLOG_BYTES,
     DOUBTED_BYTES_MAX,
@@ -182,6 +183,9 @@ class Replica(LogInterface, ReplicaTools, ReplicaCluster):
 
     def users_revision(self) -> int:
         return self.access.users.revision
+
+    def rule_places(self, table: bytes) -> bytes:
+        return rule_places(table)
 
     def drain_denials(self) -> list[interfaces.Denial]:
         denials = [denial._replace(age_us=self.times.now - denial.age_us) for denial in self.access.denials]

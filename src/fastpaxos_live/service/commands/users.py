@@ -2,6 +2,7 @@
 
 from collections.abc import Callable
 
+from ...codec.reply import bulks
 from ...codec.users import demands_in
 from ...config.logins import login_of
 from ...host.runtime import Runtime
@@ -45,12 +46,12 @@ class UserCommands:
 
         def edit(book: Book) -> None:
             book.change(name, request.args[3:], self._gate.configured)
-            is_closed = name == DEFAULT and not (book.users[name].nopass and book.users[name].is_on)
+            is_closed = name == DEFAULT and not (book[name].nopass and book[name].is_on)
             if is_closed and self._system.secret is None and not self._cell.config.insecure:
                 raise BadRule(NO_SECRET)
 
         def log(book: Book, by: dict[str, str]) -> None:
-            user = book.users[name]
+            user = book[name]
             rights = " | ".join(text(selector.text()) for selector in user.selectors)
             self._runtime.log.info("set a user", user=text(name), on=user.is_on, rights=rights, **by)
 
@@ -63,7 +64,7 @@ class UserCommands:
         deleted: list[bytes] = []
 
         def edit(book: Book) -> None:
-            deleted[:] = [name for name in request.args[2:] if book.users.pop(name, None) is not None]
+            deleted[:] = filter(book.remove, request.args[2:])
 
         def log(book: Book, by: dict[str, str]) -> None:
             for name in deleted:
@@ -78,7 +79,8 @@ class UserCommands:
         client = request.client
         request.refuse_in_transaction()
         try:
-            edit(Book.of(self._gate.users().rest))  # so that a mistake waits for no other change
+            if self._table.is_busy():
+                edit(Book(self._gate.users()))  # so that a mistake waits for no other change
         except BadRule as error:
             raise CommandError(f"ERR {error}") from None
         book = await self._table.store(client.login, flags, edit, client)
@@ -104,8 +106,8 @@ class UserCommands:
 
     async def acl_list(self, request: Request) -> object:
         await self._cell.catch_up(request)
-        users = ((name, self._gate.user(name)) for name in self._gate.names())
-        return [b"user %b %b" % (name, user.text()) for name, user in users if user is not None]
+        lines = self._gate.lines()
+        return Encoded(b"*%d\r\n" % len(lines) + bulks(lines))
 
     async def acl_users(self, request: Request) -> object:
         await self._cell.catch_up(request)

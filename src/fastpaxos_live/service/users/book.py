@@ -1,11 +1,12 @@
 """Users as `ACL SETUSER` describes them: its rules, their texts, and the table that the cores read."""
 
 import re
+from collections.abc import Iterable
 
 import msgspec
-from msgspec import Struct, field
+from msgspec import Raw, Struct, field
 
-from ...codec.users import Grant, Rule, table_encode
+from ...codec.users import Grant, Rule, Users
 from ...config.logins import hash_of, login_of
 from ...spec import rights as spec
 from ...spec.absent import CATEGORIES_ABSENT, is_absent
@@ -236,41 +237,80 @@ def _named(grant: Grant, name: bytes) -> Grant:
     return grant._replace(rules=(Rule(spec.RULE_NAME, 0, name[: spec.DENIAL_BYTES_MAX]), *grant.rules))
 
 
-def _only_default() -> dict[bytes, User]:
-    return {DEFAULT: User(spec.DEFAULT_USER, True, True, selectors=[Selector([b"+@all"], None, None)])}
+def _only_default() -> dict[bytes, Raw]:
+    user = User(spec.DEFAULT_USER, True, True, selectors=[Selector([b"+@all"], None, None)])
+    return {DEFAULT: Raw(msgspec.msgpack.encode(user))}
 
 
-class Book(Struct, array_like=True):
-    """All users by name, and the settings that CONFIG SET has logged."""
+class _Rest(Struct, array_like=True):
+    """The part of a table that no core reads."""
 
-    users: dict[bytes, User] = field(default_factory=_only_default)
+    users: dict[bytes, Raw] = field(default_factory=_only_default)  # each is a User
     last_id: int = spec.DEFAULT_USER
     settings: dict[str, str] = {}
 
-    @classmethod
-    def of(cls, rest: bytes) -> Book:
-        """Return a new copy of the users in a table, from the part that no core reads."""
-        return msgspec.msgpack.decode(rest, type=cls) if rest else cls()
+
+class Book:
+    """All users by name, and the settings that CONFIG SET has logged.
+
+    Only the users that are asked for are decoded, and only those that have changed are encoded again.
+    """
+
+    def __init__(self, users: Users | None = None) -> None:
+        """Read a table. Changes affect only this object."""
+        self._before = users or Users(b"", 0)
+        self._rest = msgspec.msgpack.decode(rest, type=_Rest) if (rest := self._before.rest) else _Rest()
+        self.settings = self._rest.settings
+        self._decoded: dict[bytes, User] = {}
+        self._changed: dict[bytes, User] = {}
+        self._removed: set[int] = set()  # ids
+
+    def names(self) -> Iterable[bytes]:
+        """Return the names of all users."""
+        return self._rest.users.keys()
 
     def table(self, revision: int) -> bytes:
-        """Return the table, as the cores read it."""
-        grants = [(_named(user.grant(), name), user.logins()) for name, user in self.users.items()]
-        rest = msgspec.msgpack.encode(self)
-        return table_encode(revision, [each for each in grants if each[1]], rest)
+        """Return the table with the changes, as the cores read it."""
+        before, changed = self._before, self._changed
+        if not before.has_names():
+            before, changed = Users(b"", 0), {name: self[name] for name in self.names()}
+        grants = [(_named(user.grant(), name), user.logins()) for name, user in changed.items()]
+        dropped = self._removed | {user.id for user in changed.values()}
+        rest = msgspec.msgpack.encode(self._rest)
+        return before.changed(revision, dropped, [each for each in grants if each[1]], rest)
+
+    def __getitem__(self, name: bytes) -> User:
+        """Return a user as it is stored. Raises KeyError."""
+        if name not in self._decoded:
+            self._decoded[name] = msgspec.msgpack.decode(self._rest.users[name], type=User)
+        return self._decoded[name]
+
+    def encoded(self, name: bytes) -> bytes:
+        """Return the bytes of a user in the table. Raises KeyError."""
+        return bytes(self._rest.users[name])
 
     def user(self, name: bytes, configured: bytes) -> User | None:
         """Return a user as it is in force at a replica whose `requirepass` has that hash (empty: it has none)."""
-        user = self.users.get(name)
+        user = self[name] if name in self._rest.users else None
         if user is None or name != DEFAULT or not user.nopass or not configured:
             return user
         return msgspec.structs.replace(user, nopass=False, hashes=[configured])
 
+    def remove(self, name: bytes) -> bool:
+        """Delete a user; return whether it has existed."""
+        if name not in self._rest.users:
+            return False
+        self._removed.add(self[name].id)
+        self._changed.pop(name, None)
+        del self._rest.users[name], self._decoded[name]
+        return True
+
     def change(self, name: bytes, rules: list[bytes], configured: bytes) -> None:
         """Apply rules to a user, which may be a new one. Raises BadRule, with the whole message."""
         if (user := self.user(name, configured)) is None:
-            self.last_id += 1
-            user = User(self.last_id)
-        follows = name == DEFAULT and self.users[name].nopass
+            self._rest.last_id += 1
+            user = User(self._rest.last_id)
+        follows = name == DEFAULT and self[name].nopass
         for rule in _joined(rules):
             try:
                 user.apply(rule)
@@ -282,7 +322,8 @@ class Book(Struct, array_like=True):
         if follows and user.hashes == [configured]:  # only its rights have changed, so `requirepass` still counts
             user.nopass = True
             user.hashes = []
-        self.users[name] = user
+        self._decoded[name] = self._changed[name] = user
+        self._rest.users[name] = Raw(msgspec.msgpack.encode(user))
 
 
 def _joined(words: list[bytes]) -> list[bytes]:

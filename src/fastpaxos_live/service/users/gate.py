@@ -12,6 +12,7 @@ from zlib import crc32
 
 from ...codec.users import Check, Demand, Grant, Rule, Users, command_of, demand_of
 from ...config.logins import configured_login, hash_of, login_of
+from ...host.settings import settings_in
 from ...interfaces import ReplicaDriver
 from ...spec import rights as spec
 from .book import DEFAULT, Book, User
@@ -31,18 +32,19 @@ class Gate:
         self._replica = replica
         self._warn = warn
         self._users = Users(b"", configured_login(password))
-        self._book = Book()
-        self._names = {spec.DEFAULT_USER: DEFAULT}  # by id
+        self._settings: dict[str, str] = {}
+        self._book: Book | None = None  # until it is needed
+        self._names: dict[int, bytes] = {}  # by id; likewise
         self._has_warned = False
         self._checksum = (-1, 0)  # a revision of the table, and its checksum
         self._without_backup: tuple[int, list[bytes]] = (-1, [])  # likewise
+        self._lines: tuple[int, dict[tuple[bytes, bytes], bytes]] = (-1, {})  # likewise; by name and encoded user
 
     def users(self) -> Users:
         """Return the table in force."""
         if self._replica.users_revision() != self._users.revision:
-            self._users = Users(self._replica.users(), self._users.configured)
-            self._book = Book.of(self._users.rest)
-            self._names = {user.id: name for name, user in self._book.users.items()}
+            self._users = Users(self._replica.users(), self._users.configured, self._replica.rule_places)
+            self._settings, self._book, self._names = settings_in(self._users), None, {}
             if self.configured and not self._has_warned and self._users.grant_of(self._users.configured) is None:
                 self._has_warned = True
                 self._warn("requirepass has no effect: ACL SETUSER has taken it from the default user")
@@ -53,29 +55,49 @@ class Gate:
         users = self.users()
         if configured == users.configured or users.grant_of(users.configured) is None:
             return False
-        return Users(users.table, configured).grant_of(users.configured) is None
+        return Users(users.table, configured, self._replica.rule_places).grant_of(users.configured) is None
 
     def settings(self) -> dict[str, str]:
         """Return the settings in the table in force. The caller must not change them."""
         self.users()
-        return self._book.settings
+        return self._settings
 
     def names(self) -> list[bytes]:
         """Return the names of all users, sorted."""
-        self.users()
-        return sorted(self._book.users)
+        return sorted(self._read().names())
 
     def user(self, name: bytes) -> User | None:
         """Return a user as it is in force at this replica. The caller must not change it."""
-        self.users()
-        return self._book.user(name, self.configured)
+        return self._read().user(name, self.configured)
+
+    def _read(self) -> Book:
+        users = self.users()
+        self._book = self._book or Book(users)
+        return self._book
+
+    def _all(self) -> list[tuple[bytes, User]]:
+        book = self._read()
+        return [(name, book[name]) for name in sorted(book.names())]
+
+    def lines(self) -> list[bytes]:
+        """Return the lines of ACL LIST. Only those of users that have changed are made again."""
+        if self._lines[0] != (revision := self.users().revision):
+            book, known = self._read(), self._lines[1]
+            keys = ((name, book.encoded(name)) for name in self.names())
+            self._lines = revision, {key: known.get(key) or self._line(key[0]) for key in keys}
+        return [*self._lines[1].values()]
+
+    def _line(self, name: bytes) -> bytes:
+        user = self.user(name)
+        assert user is not None
+        return b"user %b %b" % (name, user.text())
 
     def checksum(self) -> int:
         """Return a checksum of the users and their rights. Passwords are left out, or it would help to guess them."""
         if self._checksum[0] != (revision := self.users().revision):
             rights = [
                 (name, user.is_on, [sorted(selector.text().split()) for selector in user.selectors])
-                for name, user in sorted(self._book.users.items())
+                for name, user in self._all()
             ]
             self._checksum = revision, crc32(repr(rights).encode())
         return self._checksum[1]
@@ -84,7 +106,7 @@ class Gate:
         """Return the first users that lack only `sync` for a backup."""
         if self._without_backup[0] != (revision := self.users().revision):
             demands = [demand_of(command, args) for args in BACKUP if (command := command_of(args))]
-            grants = ((name, user.grant()) for name, user in sorted(self._book.users.items()) if user.is_on)
+            grants = ((name, user.grant()) for name, user in self._all() if user.is_on)
             names = (
                 name
                 for name, grant in grants
@@ -96,6 +118,9 @@ class Gate:
     def name_of(self, id: int) -> bytes:
         """Return the name of the user with that id, or b"" if the user was deleted."""
         self.users()
+        if id == spec.DEFAULT_USER:
+            return DEFAULT
+        self._names = self._names or {user.id: name for name, user in self._all()}
         return self._names.get(id, b"")
 
     def has_password(self) -> bool:

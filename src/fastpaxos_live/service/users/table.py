@@ -81,7 +81,7 @@ class UserTable:
 
     def _edited(self, edit: Callable[[Book], None]) -> tuple[Book, bytes]:
         users = self._gate.users()
-        book = Book.of(users.rest)
+        book = Book(users)
         try:
             edit(book)
         except BadRule as error:
