@@ -3,6 +3,9 @@
 A hypervisor or a container's quota stops all processes now and then. A process that only sleeps sees that, while a
 pause of the cell alone does not touch it. Stolen time and the cgroup's counters then tell who has taken the time.
 The sleeper also wakes late if all processors are busy, perhaps with the cell. That part of its pauses is `crowded_ms`.
+
+A hypervisor may also stop a single processor, while the sleeper is on another. It does so at the ticks of its own
+clock. So stalls that begin on a grid are the machine's, too, if enough time was stolen meanwhile.
 """
 
 import os
@@ -11,7 +14,10 @@ import subprocess
 import sys
 from collections.abc import Mapping, Sequence
 from contextlib import suppress
+from itertools import compress
+from math import log
 from pathlib import Path
+from typing import Any
 
 import numpy as np
 
@@ -21,8 +27,13 @@ NAP_MS = 2.0
 PAUSE_MS = 3.0  # a sleeper that wakes later than this was held up
 SUMS = (
     "pauses", "paused_ms", "stolen_ms", "throttled_ms", "crowded_ms", "watched_ms", "slow_requests", "paused_requests",
+    "periodic_stalls",
 )  # fmt: skip
-LONGEST = "longest_pause_ms"
+LONGEST, PERIOD = "longest_pause_ms", "period_ms"
+PERIODS_MS = (20, 30, 50, 100, 250, 1000)  # of schedulers. A tick need not bring a stall, so these cover multiples
+TICK_MS = 6  # within which the stalls of a grid begin
+CHANCE = 0.01  # that stalls at random times are taken for those of a grid, at most
+STOLEN_SHARE = 0.5  # of their length, at least; the rest may be their backlog
 # It prints each pause with its wait for a processor, and ends with its input. It answers a byte with an empty line,
 # after all pauses before that.
 _SLEEPER = f"""
@@ -94,11 +105,12 @@ def _throttled_ms(cgroup: Path) -> float:
 
 
 def figures(
-    measured: Measured, pauses: Sequence[Pause], began_ms: float, ended_ms: float, slow_ms: float
+    measured: Measured, pauses: Sequence[Pause], began_ms: float, ended_ms: float, slow_ms: float, stolen_ms: float = 0
 ) -> dict[str, float]:
     """Return the figures of the pauses in a window. `paused_requests` are those of its slow ones that they explain.
 
-    Those were due in a pause or next to it, and exceed the number that is slow in as much time elsewhere.
+    Those were due in a pause, next to it, or in a periodic stall. They exceed the number that is slow in as much time
+    elsewhere.
     """
     lengths = [end - begin for begin, end in pauses]
     found = {"pauses": len(pauses), "paused_ms": sum(lengths), LONGEST: max(lengths, default=0.0)}
@@ -106,17 +118,50 @@ def figures(
     if measured.slow_at_ms is None or measured.slow_counts is None:
         return found
     is_near = np.zeros(int(ended_ms - began_ms) + 1, bool)
-    for begin, end in pauses:
-        if 2 * (end - begin) >= slow_ms - measured.percentile_ms(50):  # a shorter one makes no request that slow
-            first, last = begin - slow_ms - 1, 2 * end - begin  # a backlog takes a while, too
-            is_near[max(0, int(first - began_ms)) : max(0, int(last - began_ms) + 1)] = True
+    spans = [
+        (begin - slow_ms - 1, 2 * end - begin)  # a backlog takes a while, too
+        for begin, end in pauses
+        if 2 * (end - begin) >= slow_ms - measured.percentile_ms(50)  # a shorter one makes no request that slow
+    ]
+    period_ms, stalls = _periodic(_stalls(measured.slow_at_ms, slow_ms))
+    # The requests of a stall's last `slow_ms` are not slow.
+    if stalls and stolen_ms >= STOLEN_SHARE * sum(last - first + slow_ms for first, last in stalls):
+        found |= {"periodic_stalls": len(stalls), PERIOD: period_ms}
+        spans += stalls
+    for first, last in spans:
+        is_near[max(0, int(first - began_ms)) : max(0, int(last - began_ms) + 1)] = True
     places = np.clip((measured.slow_at_ms - began_ms).astype(int), 0, len(is_near) - 1)
     slow, near = int(measured.slow_counts.sum()), int(measured.slow_counts[is_near[places]].sum())
     by_chance = (slow - near) * is_near.sum() / (~is_near).sum() if not is_near.all() else near
     return found | {"slow_requests": slow, "paused_requests": max(0.0, float(near - by_chance))}
 
 
+def _stalls(slow_at_ms: np.ndarray[Any, Any], slow_ms: float) -> list[Pause]:
+    # Returns when the first and the last slow request of each stall were due.
+    times = np.sort(slow_at_ms)
+    runs = np.split(times, 1 + np.flatnonzero(np.diff(times) > max(slow_ms, TICK_MS)))
+    return [(float(run[0]), float(run[-1])) for run in runs if len(run)]
+
+
+def _periodic(stalls: Sequence[Pause]) -> tuple[int, list[Pause]]:
+    # Returns the grid that chance explains least, and the stalls that begin on it; none if chance may explain all.
+    if len(stalls) < 2:
+        return 0, []
+    best: tuple[float, int, list[Pause]] = log(len(PERIODS_MS) * len(stalls) / CHANCE), 0, []
+    begins = np.array([int(first) for first, _ in stalls])
+    for period in PERIODS_MS:
+        is_on = max(((begins - phase) % period < TICK_MS for phase in np.unique(begins % period)), key=np.sum)
+        # One stall sets the phase. For the others, Chernoff's bound has the logarithm of the odds against chance.
+        others, hits, chance = len(stalls) - 1, int(is_on.sum()) - 1, TICK_MS / period
+        counts = (hits, others * chance), (others - hits, others * (1 - chance))
+        odds = sum(count * log(count / expected) for count, expected in counts if count)
+        if hits > others * chance and odds > best[0]:
+            best = odds, period, [*compress(stalls, is_on)]
+    return best[1:]
+
+
 def together(windows: Sequence[Mapping[str, float]]) -> dict[str, float]:
     """Return the figures of the pauses in several windows."""
     found = {key: sum(one.get(key, 0) for one in windows) for key in SUMS if any(key in one for one in windows)}
-    return found | {LONGEST: max(one.get(LONGEST, 0) for one in windows)} if found else {}
+    highest = [LONGEST] * bool(found) + [PERIOD] * ("periodic_stalls" in found)
+    return found | {key: max(one.get(key, 0) for one in windows) for key in highest}

@@ -98,6 +98,8 @@ def machine_share(window: Row) -> float:
 
 def is_crowded(window: Row) -> bool:
     """Return whether the machine's pauses were mostly waits for a processor that other processes had."""
+    if window.get("periodic_stalls"):  # a hypervisor steps in just when all processors are busy
+        return False
     # Such a wait is also what a process sees of a quota.
     return bool(window.get("crowded_ms", 0) - window.get("throttled_ms", 0) > window.get("paused_ms", 0) / 2)
 
@@ -136,10 +138,8 @@ def about_tail(result: dict[str, Any]) -> Iterator[str]:
         names = {"stolen_ms": "the hypervisor took", "throttled_ms": "the cgroup's quota held back"}
         causes = "".join(f"; {name} {window[key]:,.0f} ms" for key, name in names.items() if window.get(key, 0) >= 1)
         yield (
-            f"{where}, this machine is to blame for {share:.0%} of the slow requests: it also stopped a process that "
-            f"only sleeps, {window['pauses']:,.0f} times and for up to {window['longest_pause_ms']:,.0f} ms{causes}."
-            + " The others alone would miss the aim, too."
-            * (100 * rest > window["samples"])
+            f"{where}, this machine is to blame for {share:.0%} of the slow requests: {'; '.join(_signs(window))}"
+            f"{causes}." + " The others alone would miss the aim, too." * (100 * rest > window["samples"])
         )
     elif "limited_by" in row:
         if not result["advice"].get("aim"):
@@ -148,6 +148,14 @@ def about_tail(result: dict[str, Any]) -> Iterator[str]:
         yield f"{where}, the cause is unclear, since {why}. Measure on an idle machine, or with more processors."
     elif row.get("is_kept") is False and window.get("slow_requests"):
         yield f"{where}, the cell is to blame: this machine's own pauses explain {share:.0%} of the slow requests."
+
+
+def _signs(window: Row) -> Iterator[str]:
+    if window.get("pauses"):
+        times = f"{window['pauses']:,.0f} times and for up to {window['longest_pause_ms']:,.0f} ms"
+        yield f"it also stopped a process that only sleeps, {times}"
+    if window.get("periodic_stalls"):
+        yield f"{window['periodic_stalls']:,.0f} stalls began on a grid of {window['period_ms']:,.0f} ms"
 
 
 def _evidence(row: Row, settings: dict[str, Any]) -> str:

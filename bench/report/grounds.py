@@ -14,6 +14,8 @@ WINDOWS = {"long_window": "long window", "overlapping_window": "overlapping"}
 CAUSES = {
     "pauses": "pauses of the machine",
     "longest_pause_ms": "the longest one, ms",
+    "periodic_stalls": "stalls on a grid",
+    "period_ms": "its period, ms",
     "stolen_ms": "taken by the hypervisor, ms",
     "throttled_ms": "held back by the quota, ms",
 }

@@ -147,7 +147,8 @@ class Windows:
             figures = found.figures() | {"rps": rate}
         after, synced, elapsed_s = cell.info(), self._syncs(), time.monotonic() - began
         stops, taken = self._witness.take()
-        figures |= taken | pauses.figures(found, stops, 1000 * began, 1000 * (began + elapsed_s), self.slow_ms)
+        window_ms = 1000 * began, 1000 * (began + elapsed_s)
+        figures |= taken | pauses.figures(found, stops, *window_ms, self.slow_ms, taken.get("stolen_ms", 0))
         self.pauses = pauses.together([self.pauses, figures])
         operations, batches = (after[key] - before[key] for key in ("operations_applied", "instance_applied"))
         figures |= {"mean_ms": found.mean_ms, "batch_operations": operations / max(1, batches)}

@@ -8,6 +8,7 @@ import signal
 import subprocess
 import sys
 import time
+from collections.abc import Sequence
 from contextlib import closing
 from dataclasses import replace
 from math import inf
@@ -20,7 +21,7 @@ from bench.load.driver import Driver, Server
 from bench.load.measuring import Steps, medians
 from bench.load.redis_benchmark import Shape
 from bench.load.workload import Request, plain
-from bench.report import machine
+from bench.report import aims, machine
 from bench.runs import rates, turns
 from bench.runs.grid import BASE, Load
 from rich.console import Console
@@ -366,6 +367,35 @@ def test_only_slow_requests_near_the_machines_pauses_are_theirs(stops, share):
     assert (found["slow_requests"], found["paused_requests"]) == (12, 12 * share)
     always = replace(measured, slow_at_ms=np.arange(301.0), slow_counts=np.full(301, 2))
     assert pauses.figures(always, stops, 0, 300, 10)["paused_requests"] == 0, "an overload is the cell's"
+
+
+def window_with_stalls(begins_ms: Sequence[float], stolen_ms: float) -> dict[str, float]:
+    """Return the figures of 10 s with stalls of 30 ms, none of which the sleeper has seen."""
+    at_ms = np.concatenate([begin + np.arange(20) for begin in begins_ms])
+    measured = generator.Measured(np.array([0, 1]), np.array([[10_000, 0]]), [1], 10, 0, 0, "", 0, 0, 0)
+    measured = replace(measured, slow_at_ms=at_ms, slow_counts=np.ones(len(at_ms), int))
+    return pauses.figures(measured, [], 0, 10_000, 10, stolen_ms) | {"stolen_ms": stolen_ms}
+
+
+@pytest.mark.parametrize("stolen_ms", [0, 30, 240])
+def test_stalls_on_a_grid_are_the_machines_if_their_time_was_stolen(stolen_ms: float) -> None:
+    on_grid, elsewhere = [298.5, 501, 600, 1899, 4302, 4400, 7100, 9701], [2240, 5567]
+    window = window_with_stalls(on_grid + elsewhere, stolen_ms)
+    row = {"fsync": "always", "is_kept": False, "rate": 1000, "samples": 10_000, "crowded_ms": 5}
+    result = {"advice": {"fsync": "always", "aim": [row | pauses.together([window])]}, "settings": {"p99_ms": 10}}
+    [said] = aims.about_tail(result)
+    if stolen_ms < 240:
+        assert "the cell is to blame" in said
+    else:
+        assert "to blame for 80% of the slow requests: 8 stalls began on a grid of 100 ms; the hypervisor took" in said
+        assert "the machine has paused" in aims.answer(result)
+
+
+@pytest.mark.parametrize("count", [1, 3, 10, 100])
+def test_stalls_at_random_times_are_the_cells_however_much_was_stolen(count: int) -> None:
+    random = np.random.default_rng(count)
+    windows = [window_with_stalls(random.uniform(0, 9900, count), 10_000) for _ in range(100)]
+    assert sum(window["paused_requests"] > 0 for window in windows) <= 100 * pauses.CHANCE
 
 
 @pytest.mark.long
