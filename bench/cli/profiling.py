@@ -22,6 +22,7 @@ from ..runs import profile as profile_run
 from ..runs import stages as stages_run
 from ..runs.cost_core import OnMembers
 from ..runs.grid import BASE, Load, parse_row
+from ..systems import builds
 from . import targets
 from .options import AsJson, Clients, Delay, Depth, Out, Seconds, Sync, load_of, parse_size
 from .running import REDIS, fail, need_checkout, run
@@ -184,7 +185,7 @@ def cost(
         asked = [one for one in asked if one not in in_core]
     if require is not None and (not against and cells == 1 or only is Part.cell):
         fail("--require compares the instructions of two cores: give --against or --cells, and not --only cell", 2)
-    if against and not cost_run.is_checkout(against):
+    if against and not builds.is_checkout(against):
         need_checkout("--against with a commit")
     settings = cost_run.Settings(
         asked, [one.value for one in Part if only in (None, one)], [one.value for one in Role if at in (None, one)],

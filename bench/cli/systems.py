@@ -30,10 +30,10 @@ from ..runs import peers as peers_run
 from ..runs import proxy as proxy_run
 from ..runs import scripts as scripts_run
 from ..runs import tls as tls_run
-from ..systems import programs
+from ..systems import builds, programs
 from ..systems.faults import Fault
 from .options import AsJson, Clients, Delay, Depth, OneLoad, Out, Rounds, Seconds, Sync, shape_of
-from .running import REDIS, fail, run, warn
+from .running import REDIS, fail, need_checkout, run, warn
 from .settings import quick
 from .targets import refusing
 
@@ -82,6 +82,7 @@ def peers(
     valkey: Annotated[str, typer.Option(help="Path of valkey-server; by default the newest in PATH.")] = "",
     etcd: Annotated[str, typer.Option(help="Path of etcd; by default the newest in PATH or from PyPI.")] = "",
     io_threads: Annotated[int, typer.Option(min=1, max=128, help="Of Redis and Valkey alone, for spare cores.")] = 1,
+    against: Annotated[str, typer.Option(help="Add a cell of this commit, or of this built checkout.")] = "",
 ) -> None:
     """Compare a cell with replicated systems (Valkey, Redis, etcd, ZooKeeper, PySyncObj), and with lone servers."""
     rounds = rounds or (3 if quick else 5)
@@ -91,7 +92,9 @@ def peers(
         loads = workloads.parse(load) if load else []
     except ValueError as error:
         fail(str(error), 2)
-    setup = peers_run.Setup(delay, {"redis": redis, "valkey": valkey, "etcd": etcd}, io_threads)
+    if against and not builds.is_checkout(against):
+        need_checkout("--against with a commit")
+    setup = peers_run.Setup(delay, {"redis": redis, "valkey": valkey, "etcd": etcd}, io_threads, against)
     run(
         lambda console: peers_run.run(rounds, seconds, client.value, replicas, named, console, loads, setup),
         peers_run.show, as_json, out, REDIS[:1] if client is Client.redis_benchmark else (), sync_ms=sync,

@@ -28,7 +28,9 @@ def _node(*arguments: object, limit_s: float = LIMIT_S) -> subprocess.CompletedP
 @cache
 def missing() -> str:
     """Return why it can't run here, or ""."""
-    if shutil.which("node") and not _node("-e", "require('bullmq'); require('ioredis')").returncode:
+    if not shutil.which("node"):
+        return "BullMQ needs Node.js, which is not installed"
+    if not _node("-e", "require('bullmq'); require('ioredis')").returncode:
         return ""
     return "BullMQ is not installed (npm install bullmq ioredis, in this directory or in NODE_PATH)"
 

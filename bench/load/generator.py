@@ -30,6 +30,7 @@ CONNECT_S = 10.0
 DRAIN_S = 10.0  # how long to wait for replies after the end
 SEEDS = count(4711)  # one for each window, so that short ones do not all touch the same keys
 BUFFERS_MAX = 1 << 30  # bytes of all requests under way
+BURST_S = 1e-6  # a window in which each connection sends one burst
 WAIT_MS = 10_000  # timeout of a WAIT
 
 # Largest distance of a latency from the middle of its histogram bucket, relative to the latency.
@@ -83,6 +84,8 @@ class Load:
     With `transactions`, each burst is one: its requests are between MULTI and EXEC, which do not count.
     With `zipf`, the nth key has a probability in proportion to n ** -zipf; otherwise all have the same.
     With several `cells`, and without `zipf`, the keys are those that the first cell of such a cluster owns.
+    With `kind`, that request takes the place of the SETs and GETs.
+    With `warms_up`, each connection first sends a burst that does not count: a proxy or relay has yet to connect.
     """
 
     shape: Shape
@@ -95,6 +98,8 @@ class Load:
     zipf: float = 0.0
     waits_for_disks: bool = False
     cells: int = 1
+    kind: Kind | None = None
+    warms_up: bool = False
 
     def requests(self) -> list[tuple[bytes, int]]:
         """Return the write and the read, each with the offset of its key's digits."""
@@ -242,6 +247,8 @@ def measure(port: int, load: Load, seconds: float, host: str = HOST) -> Measured
     if load.transactions:
         head, tail = request(b"MULTI"), request(b"EXEC")
     with connected(port, load.shape.clients, host) as sockets:
+        if load.warms_up:
+            drive(sockets, load.requests(), load, BURST_S, head, tail).flawless("the first requests")
         return drive(sockets, load.requests(), load, seconds, head, tail)
 
 
@@ -322,7 +329,7 @@ def drive(
 ) -> Measured:
     """Load a server as `measure` does, over sockets that are connected. Raises LoadError."""
     table = skewed(load.keys, load.zipf) if load.zipf else _own_table(load.keys, load.cells)
-    kinds = [
+    kinds = [load.kind] if load.kind else [
         Kind(text, fields_of([(at, FIELD_KEY)]), 1, share, table)
         for (text, at), share in zip(requests, (1 - load.read_share, load.read_share), strict=True)
     ]

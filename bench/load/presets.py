@@ -7,6 +7,10 @@ _SKEW = "\n# Keys follow Zipf's law, so the hottest has 9 %. With `scrambled = t
 _FIELDS = " ".join(f"field{number} __data__" for number in range(10))
 _READ = "HGETALL bench:user:__key__"
 _UPDATE = "HSET bench:user:__key__ field0 __data__"
+LIMITER = """\
+local count = redis.call('INCR', KEYS[1])
+if count == 1 then redis.call('PEXPIRE', KEYS[1], ARGV[1]) end
+return count <= tonumber(ARGV[2]) and 1 or 0"""
 
 
 def _ycsb(about: str, read_percent: int, other: str) -> str:
@@ -72,7 +76,7 @@ name = "do a job"
 command = ["LMOVE bench:{__key__}:waiting bench:{__key__}:running RIGHT LEFT", "RPOP bench:{__key__}:running"]
 weight = 51
 """,
-    "rate-limiter": """\
+    "rate-limiter": f"""\
 # A rate limiter in Lua, which allows each caller 100 requests in a second.
 clients = 50
 keys = 10_000
@@ -81,9 +85,7 @@ zipf = 0.99
 [[request]]
 name = "limit"
 script = '''
-local count = redis.call('INCR', KEYS[1])
-if count == 1 then redis.call('PEXPIRE', KEYS[1], ARGV[1]) end
-return count <= tonumber(ARGV[2]) and 1 or 0
+{LIMITER}
 '''
 script_keys = ["bench:limit:__key__"]
 script_args = ["1000", "100"]

@@ -24,7 +24,7 @@ from .tables import GAP, Result, Table, parts_of
 RATE = Axis("requests/s", log=True)
 TITLES = {
     "redis WAIT 1": "Redis, WAIT 1", "redis WAIT 2": "Redis, WAIT 2", "zookeeper": "ZooKeeper",
-    "compiled alone": "cell of 1", "valkey WAITAOF": "Valkey, WAITAOF",
+    "compiled alone": "cell of 1", "valkey WAITAOF": "Valkey, WAITAOF", "that": "other version",
 }  # fmt: skip
 _FOR_PROGRAMS = ("target", "targets", "met")  # keys of a row that no page shows
 _CUT = 3  # the intervals of two noisy rounds would dwarf the curves

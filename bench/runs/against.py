@@ -1,6 +1,5 @@
 """`python -m bench against COMMIT`: compares fresh cells of this checkout and of a commit, measured in turns."""
 
-import os
 import re
 import tempfile
 from collections.abc import Callable, Iterator, Sequence
@@ -16,7 +15,6 @@ from rich.console import Console
 from fastpaxos_live.testing import Cell
 
 from ..load import generator
-from ..load.errors import LoadError
 from ..load.generator import Load
 from ..load.measuring import Steps, medians, steady
 from ..load.redis_benchmark import Shape
@@ -127,13 +125,11 @@ def _measure_pair(
 @contextmanager
 def _cell(program: Program, directory: Path) -> Iterator[Cell]:
     """Run a cell of that program, filled with keys. Raises LoadError."""
-    places = [str(program.source), *filter(None, [os.environ.get("PYTHONPATH")])]
-    env = {i: {"PYTHONPATH": os.pathsep.join(places)} for i in range(1, REPLICAS + 1)}
+    env = {i: builds.variables(program.source) for i in range(1, REPLICAS + 1)}
     # Without a secret, which old commits do not know. It costs time for each connection, but none for a request.
     with Cell(directory, REPLICAS, "cython", limits=SHIPPED, env=env, with_parent=True, secret=False) as cell:
         for i in cell.ids:
-            if f"{program.source}/fastpaxos_live/_core." not in Path(f"/proc/{cell.pid(i)}/maps").read_text():
-                raise LoadError(f"{program.name}: r{i} does not run the code in {program.source}")
+            builds.require_running(program.source, cell.pid(i), f"{program.name}: r{i}")
         generator.measure(master_port(cell), FILL, FILL_S).flawless(f"{program.name}: fill")
         yield cell
 

@@ -21,7 +21,7 @@ from ..load.redis_benchmark import KEYS, VALUE_BYTES, Shape
 from ..report import results
 from ..report.results import Row
 from ..report.tables import Parts, Printer, Table, print_notes
-from ..systems import builds, commits
+from ..systems import builds
 from ..systems.contestants import REPLICAS
 from . import cost_cell, cost_core
 from .cost_core import ROLES, Counts, OnMembers
@@ -151,27 +151,15 @@ def _pool() -> Iterator[ThreadPoolExecutor]:
         pool.shutdown(cancel_futures=True)
 
 
-def is_checkout(against: str) -> bool:
-    """Return whether this is the directory of a checkout, rather than the name of a commit."""
-    return Path(against, "src/fastpaxos_live").is_dir()
-
-
 @contextmanager
 def _programs(settings: Settings, console: Console) -> Iterator[tuple[str, dict[str, Path]]]:
     """Yield the name of the other program, or "", and the directory to import each from. Raises CommitError."""
     this, against = Path(fastpaxos_live.__file__).resolve().parents[1], settings.against
     if not against:
         yield ("the same program", {THIS: this, THAT: this}) if settings.cells > 1 else ("", {THIS: this})
-    elif is_checkout(against):
-        that = Path(against, "src").resolve()
-        if not any(that.glob("fastpaxos_live/_core.*.so")):
-            raise commits.CommitError(f"{against} is not built: run `make build` in that checkout")
-        builds.require_optimised(that / "fastpaxos_live")
-        yield str(that.parent), {THIS: this, THAT: that}
     else:
-        commit = commits.resolve(against)
-        with builds.alike(commit, partial(print_notes, console)) as (this, that):
-            yield commit, {THIS: this, THAT: that}
+        with builds.pair(against, partial(print_notes, console)) as (name, this, that):
+            yield name, {THIS: this, THAT: that}
 
 
 def tools(parts: Sequence[str], directory: Path) -> tuple[Path | None, dict[str, str]]:

@@ -13,9 +13,9 @@ from fastpaxos_live.testing import LONG_LEASE, Cell
 from ..load import generator, process_counts, writes
 from ..load.errors import LoadError
 from ..load.generator import Load
-from ..systems import clusters
+from ..systems import builds, clusters
 from ..systems.contestants import REPLICAS, SHIPPED
-from .cost_core import ROLES, Counts, search_path
+from .cost_core import ROLES, Counts
 
 SLICE_S = 0.2  # of load between two readings
 WARM_SHARE = 0.15  # of the time, before the first reading that counts
@@ -39,14 +39,13 @@ def measure(
 
     Unless `is_single`, it is in a cluster of the load's `cells`. The others are idle, and have one replica each.
     """
-    env = {i: {"PYTHONPATH": search_path(source)} for i in range(1, REPLICAS + 1)}
+    env = {i: builds.variables(source) for i in range(1, REPLICAS + 1)}
     with ExitStack() as stack:
         place = stack.enter_context(tempfile.TemporaryDirectory(dir=directory))
         # With a long lease, other work on the machine does not cost the master its place.
         cell = stack.enter_context(Cell(place, REPLICAS, limits=SHIPPED, lease=LONG_LEASE, env=env, with_parent=True))
         master = cell.master()
-        if f"{source}/fastpaxos_live/_core." not in Path(f"/proc/{cell.pid(master)}/maps").read_text():
-            raise LoadError(f"r{master} does not run the code in {source}")
+        builds.require_running(source, cell.pid(master), f"r{master}")
         stack.enter_context(clusters.joined(cell, Path(place), 1 if is_single else load.cells))
         writes.fill(cell.ports[master], load.keys, load.value_bytes, cells=load.cells)
         master = cell.master()  # it may have changed meanwhile

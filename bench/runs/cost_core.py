@@ -13,6 +13,7 @@ from pathlib import Path
 
 from ..load.errors import LoadError
 from ..load.generator import Load, own_keys
+from ..systems import builds
 
 DRIVER = Path(__file__).parents[1] / "load/driven.py"
 REQUESTS = DRIVER.with_name("callgrind.c")
@@ -70,7 +71,7 @@ def measure(
     command = [sys.executable, "-P", str(DRIVER), json.dumps(asked)]
     if library:
         command = [*CALLGRIND, "--callgrind-out-file=profile", *command, str(library)]
-    env = {**os.environ, "PYTHONPATH": search_path(source), "PYTHONHASHSEED": "0", "GLIBC_TUNABLES": TUNABLES}
+    env = {**os.environ, **builds.variables(source), "PYTHONHASHSEED": "0", "GLIBC_TUNABLES": TUNABLES}
     with tempfile.TemporaryDirectory(dir=directory) as place:
         done = subprocess.run(
             command, cwd=place, env=env, input=" ".join(map(str, numbers)), capture_output=True, text=True)
@@ -84,11 +85,6 @@ def measure(
             with Path(place, f"profile.{number}").open(errors="replace") as profile:
                 found[role]["instructions"] = instructions(profile)
     return {role: {name: total / found["operations"] for name, total in found[role].items()} for role in ROLES}
-
-
-def search_path(source: Path) -> str:
-    """Return the PYTHONPATH of a process that is to run the package below `source`."""
-    return os.pathsep.join([str(source), *filter(None, [os.environ.get("PYTHONPATH")])])
 
 
 def instructions(profile: Iterable[str]) -> int:

@@ -12,7 +12,7 @@ _SETS = "SET:1x1:5,SET:50x1,SET:50x16"
 OF_MANUAL = (
     f'{_PEERS} --beside "compiled with leases" '
     f"--load {_SETS},GET:50x1,GET:50x16,SET:16x1:64K,HSET:50x1,ZADD:50x16,scripts,bullmq",
-    f"{_PEERS} --sync {CLOUD_SYNC_MS}ms --delay {CLOUD_DELAY_MS}ms --load {_SETS}",
+    f"{_PEERS} --sync {CLOUD_SYNC_MS}ms --delay {CLOUD_DELAY_MS}ms --load {_SETS},cloud",
     'peers --beside "embedded log" --beside pysyncobj --load log', "beside clients", "beside proxy",
     "sweep --quick", "failover --times 10 --beside valkey", "outage",
     *(f"failover --times 3 --fault {fault}" for fault in ("stop", "cut", "hang", "transfer")),

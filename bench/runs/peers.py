@@ -3,7 +3,7 @@
 import shutil
 import time
 from collections.abc import Callable, Iterator, Mapping, Sequence
-from contextlib import AbstractContextManager, ExitStack, contextmanager
+from contextlib import AbstractContextManager, ExitStack, contextmanager, nullcontext
 from dataclasses import dataclass, field, replace
 from functools import lru_cache, partial
 from pathlib import Path
@@ -20,20 +20,34 @@ from ..load.redis_benchmark import SetupError, Shape
 from ..report import kinds, machine, results
 from ..report.intervals import deviation_text
 from ..report.tables import Parts, Printer, Table, print_notes, rounds_text
-from ..systems import contestants, distance, etcd, floor, hardware, libraries, programs, sentinels, zookeeper
+from ..systems import (
+    builds,
+    contestants,
+    distance,
+    etcd,
+    floor,
+    hardware,
+    libraries,
+    programs,
+    routes,
+    sentinels,
+    zookeeper,
+)
 from ..systems.contestants import LEASED, Contestant, Peer, Workload
 from ..systems.programs import Program
-from .workloads import ALL, COMMON, FASTER, JOBS, TARGETS
+from .workloads import ALL, COMMON, FASTER, TARGETS
 
 OURS = "compiled"
 ONE = "compiled alone"  # a cell of one
+THAT = "that"  # a cell of another version
 ALONE = ("redis alone", "valkey alone")
-LOADGEN, REDIS_BENCHMARK = "loadgen", "redis-benchmark"
+LOADGEN, REDIS_BENCHMARK, BULLMQ = "loadgen", "redis-benchmark", "BullMQ"
 WINDOW_S = 2.0  # the rounds of a load then include snapshots and rewrites of the append-only file ...
 BUDGET_S = 720.0  # ... but the windows of a run are shorter if they would add up to more
 WARM_UP = 0.25  # part of a window
 SETTLE_S = 3.0  # the longest wait for the snapshots that a window leaves behind
 POLL_S = 0.02
+FILL_S = 0.1  # of each window that fills a collection
 
 
 @dataclass(frozen=True)
@@ -52,13 +66,21 @@ class Setup:
     delay_ms: float = 0.0  # the round trip between replicas
     paths: Mapping[str, str] = field(default_factory=dict)  # of "redis", "valkey" and "etcd"; absent: the newest
     io_threads: int = 1  # of Redis and Valkey
+    against: str = ""  # a commit or a built checkout, whose cell and proxy are measured as well
 
 
 PLAIN = Setup()
 
 
 def resp_peer(
-    system: Contestant, name: str, write_means: str, read_means: str, client: str, wait: int = 0, on_disks: bool = False
+    system: Contestant,
+    route: routes.Route,
+    name: str,
+    write_means: str,
+    read_means: str,
+    client: str,
+    wait: int = 0,
+    on_disks: bool = False,
 ) -> Peer:
     """Return a system that speaks RESP.
 
@@ -74,11 +96,8 @@ def resp_peer(
         return found.figures() | {"requests": found.answered}
 
     def by_redis_benchmark(port: int, workload: Workload, seconds: float) -> dict[str, float]:
-        words = workload.words  # they take the place of the test that is named
+        words = ("-k", "0") * workload.reconnects + workload.request  # they take the place of the test that is named
         command, size = "set" if words else workload.command.lower(), workload.value_bytes
-        if workload.script:
-            with connect(port) as connection:
-                words = ("EVALSHA", connection.script_load(workload.script), *words)
 
         def send(requests: int) -> dict[str, float]:
             return redis_benchmark.measure(port, command, workload.shape, requests, seconds, size, workload.keys, words)
@@ -91,19 +110,23 @@ def resp_peer(
         return bullmq.measure(port, workload.shape.clients, seconds)
 
     def measure(workload: Workload, seconds: float) -> dict[str, float]:
-        send_by = by_redis_benchmark if client == REDIS_BENCHMARK or workload.words else by_loadgen
-        send_by = by_bullmq if workload == JOBS else send_by
-        send = partial(send_by, workload=workload, seconds=seconds)
-        return steady(name, system.port, partial(_accounted, system, send))
+        senders = {LOADGEN: by_loadgen, REDIS_BENCHMARK: by_redis_benchmark, BULLMQ: by_bullmq}
+        send = partial(senders[_sender(workload) or client], workload=workload, seconds=seconds)
+
+        def at_master(master: int) -> dict[str, float]:
+            if workload.script:
+                with connect(master) as connection:
+                    connection.script_load(workload.script)
+            return _accounted(system, master, partial(send, route(master, workload)))
+
+        return steady(name, system.port, at_master)
 
     @lru_cache(1)
     def fill(keys: int, value_bytes: int, alone: Workload | None) -> None:
         writes.send_all(port := system.port(), [(request(b"FLUSHALL"), 1)])
         writes.fill(port, keys, value_bytes)
         if alone and alone.words[0] in ("HSET", "ZADD"):  # most members then exist, however fast a system is
-            shape = Shape(redis_benchmark.FILL_CLIENTS, redis_benchmark.FILL_DEPTH)
-            add = partial(redis_benchmark.measure, port, "set", shape, 2 * keys, keys=keys, options=alone.words)
-            through_failovers(add)
+            through_failovers(partial(_add_members, port, alone))
 
     def prepare(workload: Workload) -> None:  # another command leaves keys behind, which no later load should meet
         fill(workload.keys, workload.value_bytes, workload if workload.words else None)
@@ -112,11 +135,23 @@ def resp_peer(
     how = f"{client}, {redis_benchmark.KEYS:,} random keys (fewer with large values){waits}"
     return Peer(
         name, measure, write_means, read_means, how, transactions=client == LOADGEN and not wait,
-        mixes=client == LOADGEN and not wait, prepare=prepare, is_redis=not wait,
+        mixes=client == LOADGEN, scripts=True, prepare=prepare, is_redis=not wait,
     )  # fmt: skip
 
 
-def _accounted(system: Contestant, send: Callable[[int], dict[str, float]], port: int) -> dict[str, float]:
+def _sender(workload: Workload) -> str:
+    # Returns the only program that can send a load; "" if the usual generator can.
+    return BULLMQ if workload.command == "JOBS" else REDIS_BENCHMARK * workload.reconnects
+
+
+def _add_members(port: int, workload: Workload) -> None:
+    load = replace(workload.generated(), shape=Shape(redis_benchmark.FILL_CLIENTS, redis_benchmark.FILL_DEPTH))
+    added = 0
+    while added < 2 * workload.keys:
+        added += generator.measure(port, load, FILL_S).flawless(f"filling for {workload}").answered
+
+
+def _accounted(system: Contestant, port: int, send: Callable[[], dict[str, float]]) -> dict[str, float]:
     """Add the master's snapshots, and its processor time a request, to the figures of a window.
 
     Snapshots that the window began end before the next one, which belongs to another system. Their time counts.
@@ -126,7 +161,7 @@ def _accounted(system: Contestant, send: Callable[[int], dict[str, float]], port
         before = servers[0].info()
 
         def window() -> dict[str, float]:
-            found = send(port)
+            found = send()
             deadline = time.monotonic() + SETTLE_S
             while time.monotonic() < deadline and any(one.info()["aof_rewrite_in_progress"] for one in servers):
                 time.sleep(POLL_S)
@@ -137,33 +172,37 @@ def _accounted(system: Contestant, send: Callable[[int], dict[str, float]], port
 
 @contextmanager
 def our_cell(
-    directory: Path, client: str, replicas: int, delay_ms: float = 0.0, name: str = OURS
+    directory: Path, client: str, replicas: int, delay_ms: float = 0.0, name: str = OURS, source: Path | None = None
 ) -> Iterator[list[Peer]]:
-    """Run a cell with the compiled core."""
+    """Run a cell with the compiled core, of the package below `source` or else of this one."""
     disks = f"on the disks of {replicas // 2 + 1} of {replicas}" if replicas > 1 else "on its one disk"
     has_leases = name == LEASED
     reads = "linearizable while the clocks keep their rates" if has_leases else "linearizable: a majority confirms it"
-    with contestants.cell(directory, "cython", replicas, delay_ms, has_leases) as system:
-        yield [replace(resp_peer(system, name, disks, reads, client), only_reads=has_leases)]
+    apart_ms = delay_ms if replicas > 1 else 0.0
+    with contestants.cell(directory, "cython", replicas, apart_ms, has_leases, source) as system, ExitStack() as stack:
+        route = routes.route(stack, delay_ms, system.ports, partial(routes.proxy, directory, source))
+        yield [replace(resp_peer(system, route, name, disks, reads, client), only_reads=has_leases)]
 
 
 @contextmanager
 def redis_alone(
-    directory: Path, client: str, name: str = ALONE[0], path: str = "redis-server", options: Sequence[str] = ()
+    directory: Path, client: str, name: str, path: str, options: Sequence[str], delay_ms: float
 ) -> Iterator[list[Peer]]:
-    """Run one redis-server or valkey-server."""
-    with contestants.redis_server(directory, *options, program=path) as port:
-        system = Contestant(name, lambda: port)
-        yield [resp_peer(system, name, "on its one disk", "linearizable: there is only one", client)]
+    """Run one redis-server or valkey-server; the delay is that of clients in another zone."""
+    with contestants.redis_server(directory, *options, program=path) as port, ExitStack() as stack:
+        system, route = Contestant(name, lambda: port), routes.route(stack, delay_ms)
+        yield [resp_peer(system, route, name, "on its one disk", "linearizable: there is only one", client)]
 
 
 @contextmanager
 def redis_and_wait(directory: Path, path: str = "redis-server", delay_ms: float = 0.0) -> Iterator[list[Peer]]:
     """Run three redis-servers; clients wait for one replica (a majority with the master), or for both."""
-    with contestants.redis_replicated(directory, program=path, delay_ms=delay_ms) as system:
+    with contestants.redis_replicated(directory, program=path, delay_ms=delay_ms) as system, ExitStack() as stack:
+        route = routes.route(stack, delay_ms)
         yield [
             resp_peer(
                 system,
+                route,
                 f"redis WAIT {count}",
                 f"on the master's disk and in the memory of {count} more (they sync as well, but WAIT does not "
                 "promise that); a failover may still lose it",
@@ -178,14 +217,16 @@ def redis_and_wait(directory: Path, path: str = "redis-server", delay_ms: float 
 @contextmanager
 def _valkey_and_waitaof(directory: Path, path: str, delay_ms: float) -> Iterator[list[Peer]]:
     means = "on the disks of the master and of 1 of its 2 replicas; a failover may still choose the other one"
-    with contestants.redis_replicated(directory, program=path, delay_ms=delay_ms) as system:
-        yield [resp_peer(system, "valkey WAITAOF", means, "", LOADGEN, 1, on_disks=True)]
+    with contestants.redis_replicated(directory, program=path, delay_ms=delay_ms) as system, ExitStack() as stack:
+        yield [resp_peer(system, routes.route(stack, delay_ms), "valkey WAITAOF", means, "", LOADGEN, 1, on_disks=True)]
 
 
-def systems(client: str, replicas: int = contestants.REPLICAS, setup: Setup = PLAIN) -> dict[str, System]:
+def systems(
+    client: str, replicas: int = contestants.REPLICAS, setup: Setup = PLAIN, source: Path | None = None
+) -> dict[str, System]:
     """Return all systems that can be measured. Raises LoadError if a path of the setup is not what it should be.
 
-    `client` loads those that speak RESP; the compiled cell has `replicas` replicas.
+    `client` loads those that speak RESP; the compiled cell has `replicas` replicas, and `source` is as for `our_cell`.
     """
     redis = programs.find("Redis", "redis-server", setup.paths.get("redis", ""))
     valkey = programs.find("Valkey", "valkey-server", setup.paths.get("valkey", ""))
@@ -202,12 +243,14 @@ def systems(client: str, replicas: int = contestants.REPLICAS, setup: Setup = PL
     no_redis = "" if redis else "Redis is not installed (Debian: apt install redis; or --redis PATH)"
     no_valkey = "" if valkey else sentinels.MISSING
     no_floor = "the floor has no --delay" if delay_ms else hardware.obstacle("the floor")
+    cell = partial(our_cell, client=client, replicas=replicas, delay_ms=delay_ms, source=source)
+    alone = partial(redis_alone, client=client, options=options, delay_ms=delay_ms)
     return {
-        OURS: System(lambda: "", partial(our_cell, client=client, replicas=replicas, delay_ms=delay_ms)),
-        LEASED: System(lambda: "", partial(our_cell, client=client, replicas=replicas, delay_ms=delay_ms, name=LEASED)),
-        ONE: System(lambda: "", partial(our_cell, client=client, replicas=1, name=ONE)),
-        ALONE[0]: of(redis, no_redis, redis_alone, client=client, options=options),
-        ALONE[1]: of(valkey, no_valkey, redis_alone, client=client, name=ALONE[1], options=options),
+        OURS: System(lambda: "", cell),
+        LEASED: System(lambda: "", partial(cell, name=LEASED)),
+        ONE: System(lambda: "", partial(cell, replicas=1, name=ONE)),
+        ALONE[0]: of(redis, no_redis, alone, name=ALONE[0]),
+        ALONE[1]: of(valkey, no_valkey, alone, name=ALONE[1]),
         "valkey": of(valkey, no_valkey, _valkey_and_waitaof, delay_ms=delay_ms),
         floor.NAME: System(lambda: no_floor or floor.missing(), floor.processes),
         "etcd": of(newest_etcd, etcd.missing(newest_etcd), etcd.members, delay_ms=delay_ms),
@@ -238,15 +281,29 @@ def run(
     """
     for workload in workloads:
         generator.check(workload.generated())
-    known = {
-        name: system
-        for name, system in systems(client, replicas, setup).items()
-        if name == OURS or (not beside or name in beside) and (name, replicas) not in ((ONE, 1), (LEASED, 1))
-    }
+    with _versions(setup.against, console) as (version, this, that):
+        known = {
+            name: system
+            for name, system in systems(client, replicas, setup, this).items()
+            if name == OURS or (not beside or name in beside) and (name, replicas) not in ((ONE, 1), (LEASED, 1))
+        }
+        if that:
+            known[THAT] = System(lambda: "", partial(known[OURS].start, name=THAT, source=that), version)
+        return _run(known, rounds, seconds, replicas, beside, console, workloads, setup)
+
+
+def _versions(against: str, console: Console) -> AbstractContextManager[tuple[str, Path | None, Path | None]]:
+    return builds.pair(against, partial(print_notes, console)) if against else nullcontext(("", None, None))
+
+
+def _run(
+    known: Mapping[str, System], rounds: int, seconds: float | None, replicas: int, beside: Sequence[str],
+    console: Console, workloads: Sequence[Workload], setup: Setup,
+) -> dict[str, Any]:  # fmt: skip
     skipped = {name: why for name in known if (why := known[name].missing())}
-    if beside and skipped and skipped.keys() == known.keys() - {OURS}:
+    if beside and skipped and skipped.keys() == known.keys() - {OURS, THAT}:
         raise LoadError("; ".join(dict.fromkeys(skipped.values())))
-    lacking = _lacking(workloads or ALL)
+    lacking = _lacking(workloads or ALL, setup.delay_ms)
     if lacking and lacking.keys() >= set(workloads or ALL):
         raise LoadError(next(iter(lacking.values())))
     print_notes(console, *(f"skipped: {why}" for why in dict.fromkeys(lacking.values())))
@@ -292,18 +349,23 @@ def _sources(peer: Peer, planned: Mapping[Workload, list[Peer]]) -> str:
     # Returns the programs that load a system: its usual one can't send all loads.
     loads: dict[str, list[str]] = {}
     for one in (one for one, those in planned.items() if peer in those):
-        is_other = one.words and not peer.load.startswith(REDIS_BENCHMARK)
-        loads.setdefault("BullMQ" if one == JOBS else REDIS_BENCHMARK if is_other else peer.load, []).append(one.name)
+        source = "" if peer.load.startswith(_sender(one)) else _sender(one)
+        loads.setdefault(source or peer.load, []).append(one.name)
     others = [  # a load's name may have commas
         f"{source} for {' / '.join(dict.fromkeys(loads[source]))}" for source in loads if source != peer.load]
     return "; ".join([peer.load, *others] if peer.load in loads else others) or "none"
 
 
-def _lacking(workloads: Sequence[Workload]) -> dict[Workload, str]:
+def _lacking(workloads: Sequence[Workload], delay_ms: float) -> dict[Workload, str]:
     # Returns why loads can't be generated here.
-    advice = "" if shutil.which(REDIS_BENCHMARK) else f"{REDIS_BENCHMARK} is not installed (Debian: apt install redis)"
-    found = {one: bullmq.missing() if one == JOBS else advice if one.words else "" for one in workloads}
-    return {one: why for one, why in found.items() if why}
+    def missing(one: Workload) -> str:
+        if one.is_far and not delay_ms:
+            return "clients in another zone need --delay"
+        if _sender(one) == REDIS_BENCHMARK and not shutil.which(REDIS_BENCHMARK):
+            return f"{REDIS_BENCHMARK} is not installed (Debian: apt install redis)"
+        return bullmq.missing() if _sender(one) == BULLMQ else ""
+
+    return {one: why for one in workloads if (why := missing(one))}
 
 
 def plan(peers: Sequence[Peer], workloads: Sequence[Workload]) -> dict[Workload, list[Peer]]:
@@ -329,7 +391,8 @@ def _measure_all(
                 step(f"{workload} {peer.name} (warm-up)")
                 peer.prepare(workload)
                 # redis-benchmark's first window of a length finds out how many requests fill it.
-                peer.measure(workload, seconds if REDIS_BENCHMARK in peer.load or workload.words else seconds * WARM_UP)
+                is_counted = (_sender(workload) or peer.load).startswith(REDIS_BENCHMARK)
+                peer.measure(workload, seconds if is_counted else seconds * WARM_UP)
             for done in range(rounds):  # alternating, so that a slow minute hits all alike; each is first in its turn
                 first = done % len(those)
                 for peer in those[first:] + those[:first]:
@@ -369,6 +432,8 @@ def row(workload: Workload, found: dict[str, list[dict[str, float]]]) -> dict[st
         "clients": workload.shape.clients,
         "depth": workload.shape.depth,
         "value_bytes": workload.value_bytes,
+        "is_far": workload.is_far,
+        "is_proxied": workload.is_proxied,
         "results": of,
         "ratios": ratios,
         "ranges": ranges,
@@ -429,6 +494,12 @@ def tables(result: dict[str, Any]) -> Parts:
     yield table("p50, ms", "p50_ms", [*titles], "", {})
     yield replace(table("snapshots in a round", "snapshots", lone, "", {}), folded=True)
     yield from distance.lines(result)
+    if any(line.get("is_far") for line in rows):
+        yield "other zone: clients are next to a follower, and connect to it if it gives the master's answers"
+    if any(line.get("is_proxied") for line in rows):
+        yield "proxy: a cell gets the load through a proxy next to the clients, and other systems directly"
+    if THAT in titles:
+        yield f"{titles[THAT]}: {settings['versions'][THAT]}"
     yield "processor time: of the master, with its snapshots; Redis's are rewrites of its AOF"
     yield from (f"{titles[one]}: {text}. Load: {settings['load'][one]}" for one, text in settings["guarantees"].items())
     yield from (f"skipped: {why}" for why in dict.fromkeys((settings["skipped"] | settings["skipped_loads"]).values()))

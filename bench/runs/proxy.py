@@ -2,7 +2,6 @@
 
 import shutil
 import subprocess
-import sys
 from collections.abc import Iterator, Sequence
 from contextlib import ExitStack, contextmanager
 from functools import partial
@@ -20,7 +19,7 @@ from ..load.redis_benchmark import Shape
 from ..report import results
 from ..report.kinds import rounded_text
 from ..report.tables import Parts, Printer, Table, rounds_text
-from ..systems import contestants
+from ..systems import contestants, routes
 
 OURS, HAPROXY = "proxy", "HAProxy"
 LOADS = [(command, Shape(50, depth)) for command in ("GET", "INCR") for depth in (1, 32)]
@@ -61,7 +60,7 @@ def run(rounds: int, seconds: float, console: Console) -> dict[str, Any]:
         master = stack.enter_context(contestants.cell(directory / "cell", "cython")).port()
         (config := directory / "haproxy.cfg").write_text(CONFIG.format(host=HOST, port=ports[HAPROXY], master=master))
         commands: dict[str, list[object]] = {
-            OURS: [sys.executable, "-m", "fastpaxos_live", "proxy", f"{HOST}:{master}", "--port", ports[OURS]],
+            OURS: [*routes.proxy_command([master], ports[OURS])],
             HAPROXY: [haproxy, "-f", config],
         }
         pids = {name: stack.enter_context(_running(commands[name], port)) for name, port in ports.items()}

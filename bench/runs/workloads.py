@@ -3,7 +3,9 @@
 import re
 from dataclasses import replace
 
+from ..load.presets import LIMITER
 from ..load.redis_benchmark import VALUE_BYTES, Shape
+from ..load.workload import NUMBER
 from ..systems.contestants import Workload
 
 FASTER = "redis or valkey"  # whichever is faster under a load; each runs alone
@@ -33,10 +35,7 @@ TARGETS: dict[Workload, dict[str, float]] = {
     Workload("SET", Shape(16, 1), 64 << 10): {FASTER: 0.9},
     Workload("SET", Shape(4, 1), 1 << 20): {FASTER: 0.7},
 }
-# The systems other than Redis and Valkey alone take only these, unless the user names the loads.
-COMMON = [one for one in TARGETS if one.command in ("SET", "GET") and one.value_bytes <= 100 and one.shape.depth <= 16]
 
-NUMBER = "__rand_int__"  # redis-benchmark puts 12 random digits there, below 100,000
 _KEY, _MEMBER, _VALUE = f"key:{NUMBER}", f"m:{NUMBER}", "x" * VALUE_BYTES
 
 
@@ -52,7 +51,7 @@ COMMANDS = [
     _other("ZADD", 16, "ZADD", "sorted", NUMBER, _MEMBER),
     _other("XADD", 1, "XADD", "stream", "*", "field", _VALUE),
     _other("PUBLISH", 16, "PUBLISH", "channel", _VALUE),
-    _other("connect, GET, close", 1, "-k", "0", "GET", _KEY),
+    replace(_other("connect, GET, close", 1, "GET", _KEY), reconnects=True),
     _other("CLIENT SETNAME", 4, "CLIENT", "SETNAME", "name"),
 ]
 SCRIPTS = [
@@ -65,7 +64,25 @@ SCRIPTS = [
         script="for i = 1, 20 do redis.call('HSET', KEYS[1], 'field:' .. i, 'value') end"),
 ]  # fmt: skip
 JOBS = Workload("JOBS", Shape(50, 1), 0, name="BullMQ jobs")
-ALL = [*TARGETS, *COMMANDS, *SCRIPTS, JOBS]
+_LIMITER = Workload(
+    "LIMITER", Shape(50, 1), VALUE_BYTES, name="limiter", words=("1", f"limit:{NUMBER}", "1000", "100"), script=LIMITER)
+# What applications send. With --sync and --delay, these show how many commits and round trips they wait for.
+CLOUD = [
+    replace(one, is_proxied=is_proxied)
+    for one in (
+        # With larger values, Redis would sync more often for this pipeline.
+        Workload("MIXED", Shape(1, 2000), 5, 0.5),
+        Workload("GET", Shape(1, 1), VALUE_BYTES, is_far=True),
+        replace(_LIMITER, shape=Shape(8, 1)),
+        _LIMITER,
+        replace(JOBS, shape=Shape(8, 1)),
+    )
+    for is_proxied in (False, True)
+]
+ALL = [*TARGETS, *COMMANDS, *SCRIPTS, JOBS, *CLOUD]
+# The systems other than Redis and Valkey alone take only these, unless the user names the loads.
+COMMON = [one for one in TARGETS if one.command in ("SET", "GET") and one.value_bytes <= 100 and one.shape.depth <= 16]
+COMMON += CLOUD
 
 GROUPS = {
     "main": [workload for workload, targets in TARGETS.items() if FASTER in targets],
@@ -74,15 +91,19 @@ GROUPS = {
     "commands": COMMANDS,
     "scripts": SCRIPTS,
     "bullmq": [JOBS],
+    "cloud": CLOUD,
     "all": ALL,
     **{name: [workload] for name, workload in YCSB.items()},
 }
 LOAD = re.compile(r"(set|multi|get([1-9]\d?)?):([1-9]\d{0,3})x([1-9]\d{0,3})(?::(\d+)(?:([km])(?:i?b)?|b?))?")
 # The other rows, by their names without spaces, and up to a comma, which would end the load.
-_ROWS = {"".join(one.name.partition(",")[0].lower().split()): one for one in (*COMMANDS, *SCRIPTS)}
+_ROWS = {"".join(one.name.partition(",")[0].lower().split()): one for one in (*COMMANDS, *SCRIPTS, _LIMITER)}
+_ROWS["bullmq"] = JOBS
 _ROW = re.compile(rf"({'|'.join(_ROWS)}):([1-9]\d{{0,3}})x([1-9]\d{{0,3}})")
+_ROUTE = re.compile(r"(.*?)(:zone)?(:proxy)?")
 EXAMPLES = (
-    f"{', '.join(GROUPS)}, or loads such as SET:50x16, GET:50x1, GET95:50x16 (95 % GETs), SET:4x1:1MiB or HSET:50x1"
+    f"{', '.join(GROUPS)}, or loads such as SET:50x16, GET:50x1, GET95:50x16 (95 % GETs), SET:4x1:1MiB, HSET:50x1 or "
+    "GET:1x1:zone:proxy"
 )
 
 
@@ -90,16 +111,20 @@ def parse(text: str) -> list[Workload]:
     """Return the loads that a list with commas names. Raises ValueError, one line."""
     named: list[Workload] = []
     for word in text.split(","):
-        plain = "".join(word.lower().split())
-        if plain in GROUPS:
-            named += GROUPS[plain]
-        elif found := LOAD.fullmatch(f"set:{plain}" if plain[:1].isdigit() else plain):
-            command, percent, clients, depth, size, unit = found.groups()
-            value_bytes = int(size or VALUE_BYTES) << {None: 0, "k": 10, "m": 20}[unit]
-            shape = Shape(int(clients), int(depth))
-            named.append(Workload("MIXED" if percent else command.upper(), shape, value_bytes, int(percent or 0) / 100))
-        elif found := _ROW.fullmatch(plain):
-            named.append(replace(_ROWS[found[1]], shape=Shape(int(found[2]), int(found[3]))))
-        else:
+        plain, zone, proxy = _ROUTE.fullmatch("".join(word.lower().split())).groups()
+        if not (loads := _named(plain)):
             raise ValueError(f"{word!r}: expected {EXAMPLES}")
+        named += [
+            replace(one, is_far=one.is_far or bool(zone), is_proxied=one.is_proxied or bool(proxy)) for one in loads]
     return [*(one for one in ALL if one in named), *dict.fromkeys(one for one in named if one not in ALL)]
+
+
+def _named(plain: str) -> list[Workload]:
+    if found := LOAD.fullmatch(f"set:{plain}" if plain[:1].isdigit() else plain):
+        command, percent, clients, depth, size, unit = found.groups()
+        value_bytes = int(size or VALUE_BYTES) << {None: 0, "k": 10, "m": 20}[unit]
+        shape = Shape(int(clients), int(depth))
+        return [Workload("MIXED" if percent else command.upper(), shape, value_bytes, int(percent or 0) / 100)]
+    if found := _ROW.fullmatch(plain):
+        return [replace(_ROWS[found[1]], shape=Shape(int(found[2]), int(found[3])))]
+    return GROUPS.get(plain, [])

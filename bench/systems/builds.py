@@ -1,5 +1,6 @@
 """The kinds of builds: benchmarks refuse the quick one, and compare only two of the same kind."""
 
+import os
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from pathlib import Path
@@ -7,6 +8,7 @@ from sysconfig import get_config_var
 
 import fastpaxos_live
 
+from ..load.errors import LoadError
 from . import commits
 from .commits import CommitError
 
@@ -60,6 +62,40 @@ def alike(commit: str, note: Callable[[str], None]) -> Iterator[tuple[Path, Path
             yield this, that
     else:
         yield PACKAGE.resolve().parent, that
+
+
+def is_checkout(against: str) -> bool:
+    """Return whether this is the directory of a checkout, rather than the name of a commit."""
+    return Path(against, "src/fastpaxos_live").is_dir()
+
+
+@contextmanager
+def pair(against: str, note: Callable[[str], None]) -> Iterator[tuple[str, Path, Path]]:
+    """Yield the name of a commit or built checkout, and the directories of this package and of that one.
+
+    Raises CommitError.
+    """
+    if is_checkout(against):
+        that = Path(against, "src").resolve()
+        if not any(that.glob("fastpaxos_live/_core.*.so")):
+            raise CommitError(f"{against} is not built: run `make build` in that checkout")
+        require_optimised(that / "fastpaxos_live")
+        yield str(that.parent), PACKAGE.resolve().parent, that
+    else:
+        with alike(commit := commits.resolve(against), note) as sources:
+            yield commit, *sources
+
+
+def variables(source: Path | None) -> dict[str, str]:
+    """Return the variables of a process that is to run the package below `source`; none without one."""
+    places = filter(None, [str(source), os.environ.get("PYTHONPATH")])
+    return {"PYTHONPATH": os.pathsep.join(places)} if source else {}
+
+
+def require_running(source: Path, pid: int, name: str) -> None:
+    """Raise LoadError unless a replica has loaded the core below `source`."""
+    if f"{source}/fastpaxos_live/_core." not in Path(f"/proc/{pid}/maps").read_text():
+        raise LoadError(f"{name} does not run the code in {source}")
 
 
 def described(sources: dict[str, Path]) -> dict[str, str]:

@@ -2,19 +2,21 @@
 
 import os
 import subprocess
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import ExitStack, contextmanager
 from dataclasses import dataclass
+from hashlib import sha1
 from pathlib import Path
 
 from fastpaxos_live.config.cell import Limits
 from fastpaxos_live.testing import HOST, Cell, connect, free_ports, wait_until
 
 from ..load import build
-from ..load.generator import Load
+from ..load.generator import Kind, Load, fields_of
 from ..load.redis_benchmark import KEYS, Shape
+from ..load.workload import encode
 from ..report.machine import processor_seconds
-from . import distance
+from . import builds, distance
 
 LEASED = "compiled with leases"  # a cell with `reads = "lease"`, for loads that read
 REPLICAS = 3
@@ -44,13 +46,17 @@ def master_port(cell: Cell) -> int:
 
 @contextmanager
 def process(
-    command: Sequence[str], log: Path, cwd: Path | None = None, no_delay: bool = False
+    command: Sequence[str],
+    log: Path,
+    cwd: Path | None = None,
+    no_delay: bool = False,
+    env: Mapping[str, str] | None = None,
 ) -> Iterator[subprocess.Popen[bytes]]:
     """Run a server in the background and kill it at the end; its output goes to `log`.
 
     With `no_delay`, the connections that it opens have TCP_NODELAY. Raises BuildError.
     """
-    env = os.environ | build.preloading("no_delay") if no_delay else None
+    env = {**(env or os.environ), **build.preloading("no_delay")} if no_delay else env
     with log.open("ab") as file:
         started = subprocess.Popen(command, stdin=subprocess.DEVNULL, stdout=file, stderr=file, cwd=cwd, env=env)
     try:
@@ -106,14 +112,25 @@ def redis_replicated(
 
 @contextmanager
 def cell(
-    directory: Path, core: str, replicas: int = REPLICAS, delay_ms: float = 0.0, has_leases: bool = False
+    directory: Path,
+    core: str,
+    replicas: int = REPLICAS,
+    delay_ms: float = 0.0,
+    has_leases: bool = False,
+    source: Path | None = None,
 ) -> Iterator[Contestant]:
-    """Run a cell on this machine; each write is on the disks of a majority before its reply."""
+    """Run a cell on this machine; each write is on the disks of a majority before its reply.
+
+    With `source`, it runs the package below that. Raises LoadError.
+    """
     with ExitStack() as stack:
-        reads = {"reads": "lease"} if has_leases else {}
-        cell = distance.new_cell(stack, directory, delay_ms, replicas=replicas, core=core, limits=SHIPPED, **reads)
+        more = {"reads": "lease"} if has_leases else {}
+        more |= {"env": dict.fromkeys(range(1, replicas + 1), builds.variables(source))}
+        cell = distance.new_cell(stack, directory, delay_ms, replicas=replicas, core=core, limits=SHIPPED, **more)
         cell.start()
         distance.wait_started(cell)
+        if source:
+            builds.require_running(source, cell.pid(1), "r1")
         name = LEASED if has_leases else next(name for name in CORES if CORES[name] == core)
         yield Contestant(name, lambda: master_port(cell), list(cell.ports.values()))
 
@@ -135,8 +152,8 @@ class Workload:
     """A load: the command, the number of connections and of requests under way on each, and the size of values.
 
     The command is SET, GET, MIXED (`read_share` of the requests are GETs), or MULTI: then the requests under way on a
-    connection are SETs in one transaction. With OTHER, redis-benchmark sends `words`; with JOBS, BullMQ runs a job for
-    each client at a time.
+    connection are SETs in one transaction. With OTHER and LIMITER, the request is `words`; with JOBS, BullMQ runs a job
+    for each client at a time.
     """
 
     command: str
@@ -145,8 +162,16 @@ class Workload:
     read_share: float = 0.0
     zipf: float = 0.0  # the skew of the keys, as in `Load`
     name: str = ""  # instead of the command
-    words: tuple[str, ...] = ()  # arguments of redis-benchmark: a request, perhaps after options
+    words: tuple[str, ...] = ()  # a request, as redis-benchmark takes it
     script: str = ""  # the request begins with EVALSHA of this
+    reconnects: bool = False  # for each request; only redis-benchmark can do that
+    is_far: bool = False  # the clients are in the zone of a follower
+    is_proxied: bool = False  # they reach a cell through a proxy next to them
+
+    @property
+    def request(self) -> tuple[str, ...]:
+        """All words of the request."""
+        return ("EVALSHA", sha1(self.script.encode()).hexdigest(), *self.words) if self.script else self.words
 
     @property
     def keys(self) -> int:
@@ -156,15 +181,19 @@ class Workload:
     def generated(self) -> Load:
         """Return it as the generator takes it."""
         reads, transactions = 1.0 if self.command == "GET" else self.read_share, self.command == "MULTI"
-        return Load(self.shape, reads, self.value_bytes, self.keys, transactions=transactions, zipf=self.zipf)
+        text, fields = encode([self.request], self.value_bytes)
+        kind = Kind(text, fields_of(fields), 1, 1.0, b"") if self.words else None
+        return Load(
+            self.shape, reads, self.value_bytes, self.keys, transactions=transactions, zipf=self.zipf, kind=kind,
+            warms_up=self.is_far or self.is_proxied)
 
     def __str__(self) -> str:
         name = self.name or (f"{self.read_share * 100:.0f} % GET" if self.command == "MIXED" else self.command)
         size = self.value_bytes
-        if self.command in ("OTHER", "JOBS"):
-            return f"{name} {self.shape.clients} x {self.shape.depth}"
         shift, unit = (0, "B") if size % 1024 or not size else (10, "KiB") if size % (1 << 20) else (20, "MiB")
-        return f"{name} {self.shape.clients} x {self.shape.depth}, {size >> shift} {unit}"
+        text = f"{name} {self.shape.clients} x {self.shape.depth}"
+        text += "" if self.words or self.command == "JOBS" else f", {size >> shift} {unit}"
+        return text + ", other zone" * self.is_far + ", proxy" * self.is_proxied
 
 
 @dataclass(frozen=True)
@@ -182,6 +211,7 @@ class Peer:
     load: str  # the source of the requests
     transactions: bool = False  # it takes them
     mixes: bool = False  # it takes reads and writes in one load
+    scripts: bool = False  # it takes the limiter's
     value_bytes_max: int = 1 << 62
     prepare: Callable[[Workload], None] = lambda workload: None
     is_redis: bool = False  # it takes all of Redis's commands, and needs no WAIT for its guarantee
@@ -192,6 +222,7 @@ class Peer:
         if self.only_reads:
             return workload.command == "GET"
         commands = {"SET": True, "GET": bool(self.read_means), "MULTI": self.transactions, "MIXED": self.mixes}
+        commands["LIMITER"] = self.scripts
         return commands.get(workload.command, self.is_redis) and workload.value_bytes <= self.value_bytes_max
 
     def guarantee(self) -> str:

@@ -23,7 +23,7 @@ from fastpaxos_live.testing import HOST, free_ports, wait_until
 from ..load.errors import LoadError
 from ..load.measuring import steady
 from ..load.redis_benchmark import LIMIT_S, TIMEOUT_FACTOR
-from . import distance, hardware, programs, sync_filter
+from . import distance, hardware, programs, routes, sync_filter
 from .contestants import REPLICAS, Peer, Workload, process, timed
 from .programs import Program
 
@@ -105,11 +105,12 @@ def members(directory: Path, path: str = "", delay_ms: float = 0.0) -> Iterator[
         cluster = Cluster(stack, directory, path or program())
         cluster.public = stack.enter_context(distance.far_ports(cluster.peer_ports, delay_ms))
         cluster.start(*range(REPLICAS))
+        route = routes.route(stack, delay_ms, cluster.ports)
         pids = {cluster.ports[i]: one.pid for i, one in cluster.processes.items()}
 
         def load(workload: Workload, seconds: float) -> dict[str, float]:
             send = partial(measure, workload=workload, seconds=seconds, directory=directory)
-            return steady("etcd", cluster.leader, lambda port: timed(pids[port], partial(send, port)))
+            return steady("etcd", cluster.leader, lambda port: timed(pids[port], partial(send, route(port, workload))))
 
         cluster.leader()
         yield [

@@ -76,7 +76,8 @@ def test_peers(tmp_path: Path) -> None:
     assert measured >= known.keys() - settings["skipped"] - {"redis", "valkey"}
     assert ("valkey WAITAOF" in measured) == ("valkey" not in settings["skipped"])
     assert settings["guarantees"]["compiled"].startswith("SET: on the disks of 2 of 3;")
-    assert settings["skipped_loads"].keys() <= {str(workloads.JOBS)}
+    may_lack = {str(one) for one in workloads.ALL if one.is_far or one.command == "JOBS"}
+    assert settings["skipped_loads"].keys() <= may_lack
     loads = [one for one in workloads.ALL if str(one) not in settings["skipped_loads"]]
     for row, workload in zip(result["rows"], loads, strict=True):
         targets = peers.TARGETS.get(workload, {})
@@ -105,7 +106,7 @@ def test_peers_of_a_choice(tmp_path: Path) -> None:
     assert all(row["targets"] == {} for row in result["rows"])
     assert "3 of 5" in result["settings"]["guarantees"]["compiled"]
     assert all(load.startswith("redis-benchmark") for load in result["settings"]["load"].values())
-    count = sum(workload.command in ("SET", "GET", "OTHER", "JOBS") for workload in workloads.ALL)
+    count = sum(workload.command not in ("MULTI", "MIXED") for workload in workloads.ALL)
     count -= len(result["settings"]["skipped_loads"])
     assert [row["results"].keys() for row in result["rows"]] == [{"compiled", "redis alone"}] * count
 

@@ -73,9 +73,11 @@ def test_nothing_starts_without_a_system_to_compare_with(name, delay_ms, why, tm
 
 
 def test_the_sources_of_the_loads_are_named() -> None:
-    peer, script = contestants.Peer("cell", lambda *_: {}, "", "", "loadgen"), workloads.SCRIPTS[0]
-    assert peers._sources(peer, {SETS: [peer], script: [peer]}) == "loadgen; redis-benchmark for script of a GET"
-    assert peers._sources(peer, {SETS: [], script: [peer]}) == "redis-benchmark for script of a GET"
+    peer = contestants.Peer("cell", lambda *_: {}, "", "", "loadgen")
+    hset, anew = workloads.parse("HSET:50x1,connect:50x1")
+    assert peers._sources(peer, {SETS: [peer], hset: [peer]}) == "loadgen"
+    assert peers._sources(peer, {SETS: [peer], anew: [peer]}) == "loadgen; redis-benchmark for connect, GET, close"
+    assert peers._sources(peer, {SETS: [], workloads.JOBS: [peer]}) == "BullMQ for BullMQ jobs"
 
 
 def test_skewed_keys_follow_zipf() -> None:
