@@ -6,8 +6,8 @@ There are two parts, each with a cell of its own. "service" checks that transact
 faults of all kinds (pauses_service.py). "deadlines", in this file, checks that each reply is right and in time.
 
 Its load comes from clients that never wait (pauses_clients.py). Links between replicas can be cut
-(bench/systems/relay.py). Strangers and clients that vanish are in pauses_strangers.py. Disturbances happen one after
-the other, each when all replicas serve again.
+(bench/systems/relay.py). Strangers and clients that vanish are in pauses_strangers.py, and the clients of a proxy in
+pauses_proxy.py. Disturbances happen one after the other, each when all replicas serve again.
 """
 
 import argparse
@@ -21,7 +21,7 @@ import time
 from collections import Counter, deque
 from collections.abc import Callable, Coroutine, Iterator, Sequence
 from concurrent.futures.process import BrokenProcessPool
-from contextlib import contextmanager, suppress
+from contextlib import ExitStack, contextmanager, suppress
 from dataclasses import dataclass, field
 from itertools import product
 from pathlib import Path
@@ -37,6 +37,7 @@ from tests.cell.pauses_checker import Record, check
 from tests.cell.pauses_clients import CLOSE_S, Client, Connection, Kind
 from tests.cell.pauses_history import History, Request, parse
 from tests.cell.pauses_listeners import QUEUE, Listeners
+from tests.cell.pauses_proxy import NEAR, PROXY, Proxied
 from tests.cell.pauses_strangers import Goners, Strangers
 from tests.kit import ROOT
 from tests.kit.releases import release_env
@@ -57,10 +58,11 @@ CLIENTS = {Kind.master: 4, Kind.moved: 4, Kind.forwarded: 3}  # forwarded: for e
 # The first disturbances of each run: kind, whether to the master, and seconds.
 SCRIPT = (
     ("stop", True, 2.5), ("cut", True, 2.5), ("kill", True, 1.5), ("stop", True, 0.4), ("cut one link", True, 1.0),
-    ("kill", False, 0.5),
+    ("kill", False, 0.5), ("stop", False, 2.5), ("cut", False, 2.5), ("lag", False, 2.5),
 )  # fmt: skip
-KINDS = {"stop": 5, "kill": 3, "cut": 3, "cut one link": 1}  # disturbances and their weights in the draw
-LENGTHS = {"stop": (0.3, 3.0), "kill": (0.2, 1.5), "cut": (0.5, 3.0), "cut one link": (0.5, 3.0)}  # seconds
+KINDS = {"stop": 5, "kill": 3, "cut": 3, "cut one link": 1, "lag": 1}  # disturbances and their weights in the draw
+LENGTHS = dict.fromkeys(KINDS, (0.5, 3.0)) | {"stop": (0.3, 3.0), "kill": (0.2, 1.5)}  # seconds
+LAGGING_S = 0.15  # for which the links of a replica that lags hold their bytes, again and again
 MASTER_SHARE = 0.7  # share of disturbances that happen to the master
 MGET_KEYS = 100
 SIZES = (3, 5)  # of cells in the service test
@@ -76,6 +78,7 @@ class Event:
     victim: int
     of_master: bool
     began: float
+    may_depose: bool
     ended: float = 0.0
     first_write: float = 0.0  # when a write was acknowledged that only another master can have done
 
@@ -112,7 +115,9 @@ class Run:
         self.counts: Counter[str] = Counter()  # of connections, replies, clients that vanished, and strangers
         self._dead: set[int] = set()
         self.links: dict[tuple[int, int], Link] = {}
-        self.stopped: dict[int, list[tuple[float, float]]] = {i: [] for i in self.cell.ids}
+        self.stopped: dict[int, list[tuple[float, float]]] = {i: [] for i in (PROXY, *self.cell.ids)}
+        self.proxied: Proxied | None = None
+        self.is_auditing = False
         self._tasks: set[asyncio.Task[None]] = set()
         self.lags: deque[tuple[float, float]] = deque(maxlen=1000)
 
@@ -126,10 +131,13 @@ class Run:
         self.links = self.cell.link()
         for link in self.links.values():
             await link.start()
+        stack = ExitStack()
         try:
             self.cell.start()
             await asyncio.to_thread(self.cell.wait_ready)
             self.history.live.append(b"nothing")
+            if self.options.source == ROOT / "src":
+                self.proxied = Proxied(self, stack)
             for work in self._background():
                 self._spawn(work)
             # An earlier build may lack their commands.
@@ -157,6 +165,7 @@ class Run:
             await asyncio.gather(*self._tasks, return_exceptions=True)
             for connection in list(self.open):
                 connection.end()
+            stack.close()
             self.cell.kill()
             for link in self.links.values():
                 await link.close()
@@ -171,6 +180,7 @@ class Run:
         for kind, count in CLIENTS.items():
             for n in range(count * (len(homes) if kind is Kind.forwarded else 1)):
                 yield Client(self, kind, homes[n % len(homes)]).run()
+        yield from self.proxied.work() if self.proxied else ()
         yield Goners(self).run()
         if self.options.strangers:
             yield Strangers(self).run()
@@ -298,6 +308,9 @@ class Run:
     async def _disturb(self, kind: str, of_master: bool, seconds: float) -> None:
         ids = [*self.cell.ids]
         others = [i for i in ids if i != self.master]
+        if self.proxied and not of_master:
+            await self.proxied.await_near_reads()
+            others = [NEAR]
         victim = self.master if of_master and self.master else random.choice(others)
         of_master = victim == self.master
         if kind == "stop":
@@ -310,11 +323,17 @@ class Run:
             self.cell.start(victim)
         else:
             others = [i for i in ids if i != victim]
-            links = links_of(self.links, victim, others if kind == "cut" else [random.choice(others)])
+            links = links_of(self.links, victim, [random.choice(others)] if kind == "cut one link" else others)
             for link in links:
                 link.cut()
             event = self._begin(kind, victim, of_master and kind == "cut")
-            await asyncio.sleep(seconds)
+            event.may_depose = of_master
+            while kind == "lag" and self.now() < event.began + seconds:
+                for change, lasts_s in (Link.cut, LAGGING_S), (Link.mend, LAG_S):
+                    for link in links:
+                        change(link)
+                    await asyncio.sleep(lasts_s)
+            await asyncio.sleep(max(0.0, event.began + seconds - self.now()))
             event.ended = self.now()
             for link in links:
                 link.mend()
@@ -332,7 +351,7 @@ class Run:
         self.stopped[victim][-1] = (event.began, event.ended)
 
     def _begin(self, kind: str, victim: int, of_master: bool) -> Event:
-        event = Event(kind, victim, of_master, self.now())
+        event = Event(kind, victim, of_master, self.now(), of_master)
         self.events.append(event)
         if of_master:
             self._spawn(self._probe(event))
@@ -361,6 +380,7 @@ class Run:
     # --- the end
     async def _audit(self) -> None:
         """Check that all acknowledged data is there, at each replica."""
+        self.is_auditing = True
         for connection in (ended := list(self.open)):
             connection.end()
         async with asyncio.timeout(SETTLED_S):
@@ -408,7 +428,7 @@ class Run:
             "replicas": self.options.replicas,
             "seconds": self.options.seconds,
             **{name: self.counts[name] for name in ("connections", "replies", "gone", "strangers")},
-            **{name: self.counts[name] for name in ("jobs", "messages", "invalidations")},
+            **{name: self.counts[name] for name in ("jobs", "messages", "invalidations", "near")},
             "disturbances": dict(Counter(f"{e.kind}{' of the master' if e.of_master else ''}" for e in self.events)),
             "takeovers": len(took),
             "takeover_s": {"median": statistics.median(took), "most": took[-1]} if took else {},
@@ -462,8 +482,9 @@ def _deadlines(asked: argparse.Namespace, replicas: int, source: Path) -> dict[s
 
 
 def _service(asked: argparse.Namespace, replicas: int, source: Path) -> dict[str, Any]:
+    kinds = tuple(kind for kind in asked.only if kind in service.KINDS)
     options = service.Options(
-        replicas, asked.minutes * 60, asked.operations, asked.seed, asked.rate, asked.core, tuple(asked.only), source)
+        replicas, asked.minutes * 60, asked.operations, asked.seed, asked.rate, asked.core, kinds, source)
     options.keeps, unavailable = asked.keep, {}
     if "upgrade" in options.kinds:
         try:
@@ -486,8 +507,8 @@ def _parse(arguments: Sequence[str] | None) -> argparse.Namespace:
     add("--minutes", type=float, default=10.0, help="for each cell")
     add("--replicas", type=int, nargs="+", default=[3, 5], help="sizes of cells, one after the other")
     add("--core", choices=("cython", "python"), default="cython")
-    add("--only", choices=service.KINDS, nargs="+", default=service.KINDS, metavar="KIND",
-        help=f"kinds of faults: {', '.join(map(repr, service.KINDS))}")
+    add("--only", choices=(kinds := [*dict.fromkeys([*service.KINDS, *KINDS])]), nargs="+", default=kinds,
+        metavar="KIND", help=f"kinds of faults: {', '.join(map(repr, kinds))}")
     add("--commit", help="build and test this commit instead of the checkout")
     add("--json", action="store_true", help="print JSON, a line for each cell")
     add = parser.add_argument_group("service").add_argument
@@ -503,7 +524,8 @@ def _parse(arguments: Sequence[str] | None) -> argparse.Namespace:
     has_deadlines = bool({*asked.only} & {*KINDS})
     if asked.part is None:
         is_service = asked.operations or asked.seed is not None or not has_deadlines
-        is_deadlines = asked.commit or asked.without_secret or asked.without_strangers or {*asked.replicas} - {*SIZES}
+        is_deadlines = not {*asked.only} & {*service.KINDS} or asked.commit or asked.without_secret
+        is_deadlines = is_deadlines or asked.without_strangers or {*asked.replicas} - {*SIZES}
         asked.part = ["service"] if is_service else ["deadlines"] if is_deadlines else [*PARTS]
     if "deadlines" in asked.part and not has_deadlines:
         parser.error(f"the part deadlines has only these kinds: {', '.join(map(repr, KINDS))}")
@@ -558,6 +580,7 @@ def _lines(found: dict[str, Any]) -> list[str]:
         f"{found['replicas']} replicas, {found['seconds']:g} s: {found['replies']:,} replies on "
         f"{found['connections']:,} connections, {found['gone']} clients vanished, {found['strangers']:,} strangers",
         f"{found['jobs']:,} jobs, {found['messages']:,} messages, {found['invalidations']:,} invalidations",
+        f"{found['near']} disturbances of the replica at which a proxy was reading",
         "disturbances: " + ", ".join(f"{count} x {kind}" for kind, count in sorted(found["disturbances"].items())),
     ]
     if took := found["takeover_s"]:

@@ -12,7 +12,7 @@ def test_pauses(tmp_path: Path) -> None:
     found = run(Options(), tmp_path)
     assert found["violations"] == {}, found["examples"]
     assert sum(found["disturbances"].values()) == len(SCRIPT)
-    assert found["takeovers"] > 0
+    assert found["takeovers"] > 0 and found["near"] >= 4
     assert found["replies"] > 1000
     assert found["gone"] > 10
     assert min(found["jobs"], found["messages"], found["invalidations"]) > 10
