@@ -50,13 +50,14 @@ MAY_IMPORT = {
     "server": BOTTOM | {"config", "disk", "host", "peers", "scripts", "server", "service", "text", "__init__"},
     "sim": BOTTOM | {"config", "disk", "host", "mutants", "peers", "service", "sim", "smc", "spec", "text", "__init__"}
     | {"proxy"},
-    "proxy": {"codec", "host", "proxy", "request_kinds", "spec", "text"},
+    "proxy": {"codec", "host", "nearest", "proxy", "request_kinds", "spec", "text"},
     "request_kinds": {"request_keys", "spec"},
-    "client": {"request_keys", "request_kinds", "client", "codec", "multiop", "spec", "text", "watch"},
+    "client": {"request_keys", "request_kinds", "client", "codec", "multiop", "nearest", "spec", "text", "watch"},
     "request_keys": {"spec"},
     "text": {"text"},
     "multiop": {"request_keys"},
     "watch": set(),
+    "nearest": set(),
     "testing": set(),
 }
 BELOW_SERVER = (

@@ -80,6 +80,7 @@ class First:
     replica: Any
     args: Args
     extra_s: float
+    is_near: bool = False  # `replica` is not that of `address`
 
     def end(self) -> None:
         """Give the session back, unless the generators have taken over."""

@@ -17,6 +17,7 @@ from .replica import AsyncReplica, Replica, has_short_way
 # Without the option `socket_timeout`, a request that is not simply repeated gets this much more time. That makes the
 # 5 s of redis-py.
 SLOW_S = 3.0
+NEAR_S = 0.5  # after which a read at a near replica goes to the master instead
 
 
 class Use(IntEnum):
@@ -26,6 +27,7 @@ class Use(IntEnum):
     FORWARDED = auto()  # it forwards requests
     PLAIN = auto()  # so it does here, for redis-py's own pipelines and whoever takes the client's pool
     SUBSCRIBED = auto()
+    NEAR = auto()  # for reads, which a follower forwards
 
 
 class Replicas:
@@ -55,6 +57,8 @@ class Replicas:
         options |= {"unix_socket_path": address.removeprefix(UNIX)} if is_unix else parse_address(address)._asdict()
         if use is Use.PLAIN and self.slow_s:
             options["socket_timeout"] += self.slow_s
+        for name in ("socket_timeout", "socket_connect_timeout") if use is Use.NEAR else ():
+            options[name] = min(options[name] or NEAR_S, NEAR_S)
         kind, parser = (options.pop(name, None) for name in OF_POOL)
         replica: Any = (AsyncReplica if self._is_async else Replica)(**options)
         replica.owner, replica.has_short_way = self._client, self.has_short_way

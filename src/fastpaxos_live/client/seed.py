@@ -19,6 +19,7 @@ from . import routing
 from .attempts import Attempt
 from .cell import Cell, First, InCluster
 from .connections import OF_STATE, UNASKED, if_interrupted
+from .near import Near
 from .places import WAIT_S_MAX
 from .plans import READ, Plan, plan_of
 from .replicas import Replicas
@@ -39,6 +40,7 @@ class Seed(Cell):
         self._is_waiting = False  # its cell is meant for a cluster, and is in none
         self._denial = ""  # why it does not list the cells of its cluster
         self._master = ""  # by the last list, unless a NAT may be between
+        self.near = Near(replicas)
         options = replicas.options
         encoder = Encoder(options.get("encoding", "utf-8"), options.get("encoding_errors", "strict"), False)
         self.router: routing.Router = routing.Router(
@@ -60,16 +62,28 @@ class Seed(Cell):
             return None
         if self.router.is_active:
             return self.router.cell_of(args).first(args, plan, now, pid)
-        return None if self._is_waiting or self._denial else self.first(args, plan, now, pid)
+        first = None if self._is_waiting or self._denial else self.first(args, plan, now, pid)
+        if first and plan is READ:
+            self.near.take(first)
+        return first
 
     def plainly(
         self, args: Args, options: dict[str, Any], plan: Plan, deadline: float, first: First | None = None
     ) -> Steps[Any]:
         """Return the reply to a plain request. With `first`, the generator begins by yielding that attempt."""
+        if first and first.is_near:
+            try:
+                return (yield Attempt(first.replica, args, options | {"plan": plan}, 0.0))
+            except redis.RedisError as error:
+                if self.near.is_final(error):
+                    raise
+            first = None
         if not first:
             yield from self.meet(args, deadline, is_vital=False)
         reply = yield from self.router.send(lambda: args, options | {"plan": plan}, deadline, first)
         yield from self._list_members()
+        if plan is READ and not self.router.is_active:
+            yield from self.near.survey(self.address, self.addresses, self._identify)
         return reply
 
     def _asked(self, args: Args, options: dict[str, Any], deadline: float) -> Steps[Any]:

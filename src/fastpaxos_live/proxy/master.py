@@ -20,6 +20,7 @@ from math import inf
 
 from ..host.pushes.history import MASTER_PUSH
 from ..host.runtime import Cancelled, Event, Runtime, Task, sleep
+from ..nearest import TRIPS, nearest
 from ..spec.levels import LEVEL_STEPS
 from ..text import Address, parse_address
 from ._relay import End, elements
@@ -28,8 +29,6 @@ from .kinds import Words, encode, is_transient, text_of
 ASK_S = 0.25  # between two questions to a replica
 HURRY_S = 0.01  # likewise while there is no master, at first
 SILENT_S = 1.0  # after which a replica gets a new connection: the old one may lead nowhere
-NEARER_S = 0.0003  # by which a follower must be, since it adds a hop
-TRIPS_MIN = 4  # that are timed before the shortest one counts
 
 Dial = Callable[[Address, Callable[[], None] | None], End]
 """Begins to connect. The function is called for each event, unless a link takes the connection."""
@@ -205,13 +204,10 @@ class Master:
         return [b"".join(self._runtime.random_id().to_bytes(8) for _ in range(2)), term] if term else []
 
     def nearest(self) -> Address | None:
-        """Return a follower whose round trip is under half of the master's, or else the master."""
-        trips = {address: trip_s for address, (trip_s, count) in self._trips.items() if count >= TRIPS_MIN}
-        master_s = trips.get(self.address, 0) if self.address else 0
-        best = min(trips, key=trips.__getitem__, default=None)
-        if best is None or self._epochs.get(best) or trips[best] >= min(master_s / 2, master_s - NEARER_S):
-            return self.address
-        return best
+        """Return the replica for reads."""
+        trips = {address: trip_s for address, (trip_s, count) in self._trips.items() if count >= TRIPS}
+        best = self.address and nearest(trips, self.address)
+        return self.address if best and self._epochs.get(best) else best  # another way to a master is of no use
 
     def silent_s(self) -> float:
         """Return for how long no master has answered."""

@@ -107,6 +107,10 @@ cdef inline bint host_sluggish(Machines *s) noexcept nogil:
     return log.disk.is_relaxed or log.disk.slow_us + log.commit_us > s.lease_grant
 
 
+cdef inline uint64_t log_last_commit_us(const Log *log) noexcept nogil:
+    return log.commit_us
+
+
 cdef inline uint64_t log_commit_time(const Log *log) noexcept nogil:
     # Return how long the next commit or promise may take, in us.
     cdef bint is_recent = log.now < log.committed_at + SLOW_KEPT_US

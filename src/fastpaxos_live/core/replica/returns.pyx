@@ -31,7 +31,7 @@ cdef uint64_t returns_arrived(ReplicaState *replica) noexcept nogil:
 
 
 cdef inline uint64_t returns_eighths_us(ReplicaState *replica, uint64_t eighths) noexcept nogil:
-    return u64_min(replica.log.commit_us, RETURNS_COMMIT_US_MAX) * eighths // 8
+    return u64_min(log_last_commit_us(&replica.log), RETURNS_COMMIT_US_MAX) * eighths // 8
 
 
 cdef void returns_expect(ReplicaState *replica, uint64_t answered) noexcept nogil:

@@ -762,6 +762,9 @@ class PaxosLog:
     def needs_from(self, instance: int) -> int:
         return self.entries.needs_from(instance)
 
+    def last_commit_us(self) -> int:
+        return self.questions.commit_us
+
     def commit_time(self) -> int:
         return self.questions.commit_time()
 

@@ -38,7 +38,7 @@ class Returns:
         return self.proposed + count if count < RETURNS_MAX else None
 
     def _eighths_us(self, eighths: int) -> int:
-        return min(self._log.questions.commit_us, RETURNS_COMMIT_US_MAX) * eighths // 8
+        return min(self._log.last_commit_us(), RETURNS_COMMIT_US_MAX) * eighths // 8
 
     def expect(self, answered: int, batch: Batch) -> None:
         """Take a commit that has answered so many requests, and the open batch."""
