@@ -24,6 +24,7 @@ STRANGER_BYTES_MAX = STRANGER_ARGUMENTS_MAX * (STRANGER_BULK_BYTES_MAX + 16)  # 
 SUBSCRIBING = b"subscribe", b"psubscribe", b"ssubscribe"
 UNSUBSCRIBING = b"unsubscribe", b"punsubscribe", b"sunsubscribe"
 RAW = b"monitor", b"sync", b"psync"
+LOGINS = b"auth", b"hello"
 HTTP = b"post", b"host:"
 
 _OF_STATE = "auth hello select quit client|setname client|setinfo client|no-evict client|no-touch client|tracking"

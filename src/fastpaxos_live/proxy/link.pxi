@@ -230,12 +230,12 @@ cdef class Link:
             data = input.data + input.start + self.parsed
             state = resp_next(p, data, buf_size(input) - self.parsed)
             if state == RESP_REQUEST:
-                one = Request(<uint32_t>p.consumed, <uint8_t>kind_of(p, data, &recent), False)
-                one.may_ride = may_ride(p, data, recent.found)
+                one = Request(<uint32_t>p.consumed, <uint8_t>kind_of(p, data, &recent), False, False)
+                one.may_ride, one.logs_in = may_ride(p, data, recent.found), recent.found.logs_in
                 self.parsed += p.consumed
             else:
                 self.is_broken = state == RESP_BROKEN
-                one = Request(0, BROKEN if self.is_broken else TOO_LARGE, False)
+                one = Request(0, BROKEN if self.is_broken else TOO_LARGE, False, False)
                 if p.consumed and not self.is_broken:   # empty lines, or a part of what is too large
                     memmove(data, data + p.consumed, buf_size(input) - self.parsed - p.consumed)
                     input.end -= p.consumed
@@ -305,7 +305,7 @@ cdef class Link:
             part.end += 1
             if kind != READ and kind in (WRITE, EXEC, POP, ONCE):
                 part.writes = part.end
-            elif kind == RESET or kind == STATE and self.is_anonymous:
+            elif kind == RESET or self.is_anonymous and self.request(part.end - 1).logs_in:
                 break   # a cut must not discard a login, and then hold later requests to a stranger's limits
         return part
 
@@ -514,7 +514,7 @@ cdef class Link:
         buf_add(&input, self.client.first() + size, buf_size(&self.client.input) - size)
         buf_free(&self.client.input)
         self.client.input, self.parsed = input, self.parsed + len(request) - size
-        self.request(0)[0], self.is_repeat = Request(len(request), kind, False), False
+        self.request(0)[0], self.is_repeat = Request(len(request), kind, False, False), False
 
     def send_queue(self):
         self.server.add(self.queue.data, buf_size(&self.queue))

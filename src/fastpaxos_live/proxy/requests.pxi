@@ -14,11 +14,13 @@ cdef struct Named:
     RespName name   # zeroes: the place is free
     uint8_t kind
     uint8_t rides
+    uint8_t logs_in
 
 cdef struct Request:   # one that is not answered yet
     uint32_t size      # of its bytes, as the client has sent them
     uint8_t kind
     uint8_t may_ride   # on a shared connection
+    uint8_t logs_in
 
 cdef struct Recent:    # the name of the last request: a pipeline often repeats it
     uint64_t end       # the 8 bytes with which it ends
@@ -74,7 +76,7 @@ cdef int learn_kinds() except -1:
     cdef RespName name
     for text, kind in kinds.BY_NAME.items():
         resp_name(<bytes>text, len(text), &name)
-        place_of(&name)[0] = Named(name, kind, kinds.RIDING.get(text, 0))
+        place_of(&name)[0] = Named(name, kind, kinds.RIDING.get(text, 0), text in kinds.LOGINS)
     return 0
 
 
