@@ -14,6 +14,8 @@ MUTANTS = (
     _in("the proxy repeats a write without settling it", CONVERSATION, "link.step and link.done < end:", "False:"),
     _in("the proxy forgets the database", CONVERSATION, "for words in state.settings()]", "for words in []]"),
     _in("the proxy stays with a master that has a successor", "proxy/master", "            self._on_move()\n", ""),
+    _in("a rider settles the step of its own connection", CONVERSATION, "link.rode_in or [", "["),
+    _in("a shared connection has the first database", COMMANDS, "(client.conn, database)", "(client.conn, 0)"),
     _in(
         "the proxy executes a transaction whose watch is lost",
         CONVERSATION,
