@@ -45,18 +45,16 @@ class Cell:
         """Return whether this replica knows that it has applied all acknowledged writes, as a master does."""
         return self._replica.glance().serving
 
-    async def catch_up(self, request: Request) -> bool:
+    async def catch_up(self, request: Request) -> None:
         """Wait until this replica has applied the writes before the request, as far as a heartbeat can show that.
 
         The next heartbeat is too old only if it took longer than the client's last reply and this request together.
-        Return False if none has come.
         """
         if self.is_current():
-            return True
+            return
         status = self._replica.status()
-        if not status["master"]:
-            return False
-        return await request.until(self._has_heartbeat_after, HEARTBEAT_WAIT_S, status["granted_us"])
+        if status["master"]:
+            await request.until(self._has_heartbeat_after, HEARTBEAT_WAIT_S, status["granted_us"])
 
     def _has_heartbeat_after(self, granted_us: int) -> bool:
         return self._replica.status()["granted_us"] != granted_us

@@ -254,7 +254,7 @@ cdef void replica_turn(ReplicaState *replica, uint64_t boot_us, uint64_t wall_ms
 
 
 cdef uint64_t replica_wakeup(ReplicaState *replica) noexcept nogil:
-    cdef uint64_t at
+    cdef uint64_t at, refuses_at = replica.masterless + replica.settings.wait_master_us
     if buf_size(&replica.ready) or tap_is_due(replica) or replica.waiters.wants_turn:
         return replica.now
     at = log_wakeup(&replica.log)
@@ -272,8 +272,9 @@ cdef uint64_t replica_wakeup(ReplicaState *replica) noexcept nogil:
         at = u64_min(at, replica.comparing.scrub_at)
     if replica.idle_us:
         at = u64_min(at, replica.idle_at)
-    if buf_size(&replica.waiting) and replica.masterless:
-        at = u64_min(at, replica.masterless + replica.settings.wait_master_us)
+    # A request that still waits after that time does so for another reason.
+    if buf_size(&replica.waiting) and replica.masterless and refuses_at >= replica.now:
+        at = u64_min(at, refuses_at)
     return u64_max(replica.now, at)
 
 

@@ -185,8 +185,10 @@ class ReplicaState:
             at = min(at, self.comparing.scrub_at)
         if self.limits.idle_us:
             at = min(at, self.limits.idle_at)
-        if self.scheduler.waiting and self.admission.masterless:
-            at = min(at, self.admission.masterless + self.config["wait_master_us"])
+        refuses_at = self.admission.masterless + self.config["wait_master_us"]
+        # A request that still waits after that time does so for another reason.
+        if self.scheduler.waiting and self.admission.masterless and refuses_at >= now:
+            at = min(at, refuses_at)
         return max(now, at)
 
     def memory_used(self) -> int:
