@@ -1,15 +1,19 @@
 """Reads go to a follower that is much nearer than the master, and back when that fails."""
 
 import asyncio
+import shutil
+import time
 from contextlib import ExitStack
 
 import pytest
 import redis
 from bench.systems.distance import far_ports
+from tests.kit.programs import run
+from tests.kit.proxies import proxy_to
 
 from fastpaxos_live.client import AsyncClient, Client
 from fastpaxos_live.nearest import nearest
-from fastpaxos_live.testing import HOST, LONG_LEASE, Cell, wait_until
+from fastpaxos_live.testing import HOST, LONG_LEASE, Cell, connect, wait_until
 
 
 @pytest.fixture(scope="module")
@@ -66,3 +70,40 @@ def test_tasks_read_near_with_the_rights_of_now(place):
         with pytest.raises(redis.exceptions.NoPermissionError):
             runner.run(client.get("none"))
         runner.run(client.aclose())
+
+
+@pytest.mark.long
+def test_no_read_goes_to_another_history(tmp_path):
+    """After `recover` of one replica, the other two go on as a cell of the generation before."""
+    options = {"lease": LONG_LEASE, "settings": {"redirect": "standalone"}}
+    with ExitStack() as stack:
+        old = stack.enter_context(Cell(tmp_path / "old", **options))
+        near, lone = sorted({*old.ids} - {master := old.master()})
+        old.client(master).set("k", "old")
+        old.wait_equal()
+        old.stop(lone)
+        new = Cell(tmp_path / "new", **options)
+        stack.callback(new.kill)
+        shutil.copytree(old.data(lone), new.data(lone))
+        shutil.copy2(old.directory / "secret", new.directory / "secret")
+        assert run("recover", new.data(lone), "--yes").returncode == 0
+        new.start(lone)
+        new.master()
+        new.client(lone).set("k", "new")
+        [far] = stack.enter_context(far_ports([new.ports[lone]], 2.0))
+        addresses = f"{HOST}:{far}", f"{HOST}:{old.ports[near]}"
+        client = stack.enter_context(Client(*addresses))
+        proxied = connect(stack.enter_context(proxy_to(",".join(addresses))).port)
+        until = time.monotonic() + 2.5  # each has timed its round trips by then
+        while time.monotonic() < until:
+            assert [client.get("k"), proxied.get("k")] == [b"new"] * 2
+
+
+def test_a_near_connection_is_only_made_to_the_same_cell(place):
+    cell, near, addresses = place
+    with Client(*addresses) as client:
+        go_near(cell, near, lambda: client.get("n"))
+        client.replicas.state.near_cell = b"another.1"  # so it is as if another cell had got the follower's address
+        cell.client(near).execute_command("CLIENT KILL TYPE normal")
+        before = reads_at(cell, near)
+        assert [client.get("n") for _ in range(5)] == [None] * 5 and reads_at(cell, near) == before

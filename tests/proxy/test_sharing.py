@@ -141,15 +141,17 @@ def test_a_shared_connection_gives_no_rights():
     assert old.rides("GET k")
 
 
-def test_share_needs_the_rights_of_its_parts():
+def test_share_needs_the_cell_and_the_rights_of_its_parts():
     cell = Cell(0, is_locked=True)
-    cell.ask([encoded("ACL SETUSER ann on >pw ~* +@all -select")])
-    asked = ["2 0", "2 0 ann wrong", "2 1 ann pw", "4 0 ann pw", "2 16 ann pw", "2 0 ann", "3 0 ann pw"]
-    for text in asked:
+    cell.ask([encoded("ACL SETUSER ann on >pw ~* +@all -select"), encoded("ACL SETUSER bob reset on >pw ~k +get +select")])
+    own = cell.ask([encoded("FPL.PROXY SHARE")])[0].split()[1].decode()
+    refused = ["", "$", "$ 2 0", "$ 2 0 ann wrong", "$ 2 1 ann pw", "$ 4 0 ann pw", "$ 2 16 bob pw", "$ 2 0 ann"]
+    for text in [*refused, "$1 2 0 ann pw", "$ 3 0 ann pw", "$ 2 1 bob pw"]:
         socket = cell.direct._connect()
-        socket.send(encoded(f"FPL.PROXY SHARE {text}"))
+        socket.send(encoded(f"FPL.PROXY SHARE {text.replace('$', own)}"))
         cell.until(lambda socket=socket: socket.received)
-        assert socket.received.startswith(b"+OK" if text == asked[-1] else b"-")
+        assert socket.received.startswith(b"-" if text in refused or text.startswith("$1") else b"+OK"), text
+    assert App(cell, "AUTH bob pw", "SELECT 1").rides("GET k")
 
 
 def test_a_client_that_does_not_read_holds_up_no_other():
@@ -169,13 +171,24 @@ def test_a_client_that_does_not_read_holds_up_no_other():
     assert deaf.ask("PING") == b"+PONG\r\n"
 
 
-def test_shared_connections_end_when_they_are_idle_or_the_master_is_full():
+def test_shared_connections_end_when_they_are_idle():
     cell = Cell(0, is_locked=False)
     [app] = sharers(cell, 1)
     cell.until(lambda: not cell.proxy.sharing.connections)
     assert not cell.proxy.relay.bytes
     assert app.rides("GET k")
-    assert cell.proxy.sharing.make_room() and not app.rides("GET k")
+
+
+def test_shared_connections_give_way_to_clients():
+    cell = Cell(0, is_locked=False)
+    [app], service = sharers(cell, 1), cell.master().service
+    most = 2 * len(service.clients.by_id)
+    assert cell.ask([encoded(f"CONFIG SET maxclients {most}")]) == [b"+OK\r\n"] and len(service.clients.shared) == 2
+    for _ in range(most // 2 + 1):
+        cell.direct._connect()
+        cell.wait(1000)
+    assert not service.clients.shared and not app.rides("GET k")
+    assert app.ask("INCR n") == b":1\r\n"
 
 
 def test_tasks_on_one_connection_do_not_wait_for_each_other():
@@ -218,6 +231,8 @@ def test_a_near_read_is_quicker_and_sees_each_write():
         assert app.ask("GET k") == b"$1\r\n%d\r\n" % number
         assert cell.now - began < 3 * TRIP_US
     assert app.ask("HGET k f").startswith(b"-WRONGTYPE") and where(app) is near
+    assert App(cell, "GET k").ask("GETRANGE k x y").startswith(b"-ERR value")
+    assert app.rides("GET k") and where(app) is near
 
 
 @pytest.mark.parametrize("fault", ["hangs", "is cut off", "lags", "dies"])

@@ -27,6 +27,7 @@ OF_STATE = {
     "client no-touch",
 }  # fmt: skip
 READWRITE = ("READWRITE",)
+SHARE = "FPL.PROXY", b"SHARE"
 UNASKED = frozenset({"-readwrite", "-cluster|nodes"})  # the hints for a user whose rights are not known yet
 COMMAND_NAME = ("",) if redis.VERSION < (5, 3) else ()  # earlier pools need one, and later ones warn of it
 _UNLIMITED = 1 << 31
@@ -42,6 +43,8 @@ class State:
         self._on_connect = options.get("redis_connect_func")
         self._login = {name: options.get(name) for name in ("username", "password", "credential_provider")}
         self.changes: dict[str, Args] = {}  # the last command of each kind. It is replaced, never changed
+        self.near_cell = b""  # for which a connection to a near replica must be
+        self.connects = 0  # of all others: only over a new one can the client meet another cell or generation
         self.hints = UNASKED if options.get("username") else frozenset()  # the reply to HELLO FPL
 
     def note(self, commands: Iterable[Sequence[Any]]) -> None:
@@ -101,15 +104,24 @@ class State:
     def _may_send(self, words: Args) -> bool:
         return bool(words) and (words != READWRITE or "-readwrite" not in self.hints)
 
+    def _last(self, last: Args) -> tuple[Args, tuple[type[Exception], ...]]:
+        # Returns the request for a connection's use, and the errors that do no harm. Without READWRITE, as in a
+        # "standalone" cell, the replica forwards.
+        if last == SHARE:
+            return (*SHARE, self.near_cell), ()
+        self.connects += 1
+        return last if self._may_send(last) else (), (redis.ResponseError,)
+
     def connect(self, connection: Any, last: Args) -> None:
-        """Prepare a new connection. `last` is a request for its use, if it has one, which the replica may refuse."""
+        """Prepare a new connection. `last` is a request for its use, if it has one."""
         self._begin(connection)
         with self._logging_in(connection):
             (self._on_connect or type(connection).on_connect)(connection)
         self.catch_up(connection)
-        if self._may_send(last):
+        last, harmless = self._last(last)
+        if last:
             connection.send_command(*last)
-            with suppress(redis.ResponseError):  # without READWRITE, as in a "standalone" cell, the replica forwards
+            with suppress(*harmless):
                 connection.read_response()
         connection.greeted = _channel_of(connection)
 
@@ -120,9 +132,10 @@ class State:
             if isawaitable(result := (self._on_connect or type(connection).on_connect)(connection)):
                 await result
         await self.catch_up_async(connection)
-        if self._may_send(last):
+        last, harmless = self._last(last)
+        if last:
             await connection.send_command(*last)
-            with suppress(redis.ResponseError):
+            with suppress(*harmless):
                 await connection.read_response()
         connection.greeted = _channel_of(connection)
 

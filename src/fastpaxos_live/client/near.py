@@ -1,7 +1,7 @@
 """A client's plain reads go to a replica that is much nearer than the master. After any trouble there, they go back."""
 
 import time
-from collections.abc import Callable, Iterable
+from collections.abc import Iterable
 from contextlib import suppress
 from math import inf
 from typing import Any
@@ -9,11 +9,13 @@ from typing import Any
 import redis
 
 from ..nearest import TRIPS, bar_s, nearest
+from ..request_kinds import bytes_of
 from .attempts import Attempt
 from .cell import First
+from .connections import SHARE
 from .plans import PLANS, READ
 from .replicas import Replicas, Use
-from .requests import code_of
+from .requests import NOT_DONE, code_of, is_in_doubt
 from .routing import Steps
 
 READS = 100  # before the round trips are timed, which a short program would not gain by
@@ -31,42 +33,60 @@ class Near:
         self._replicas = replicas
         self.replica: Any = None  # its client; None: reads go where writes do
         self._master = ""  # when it was chosen
+        self._connects = -1  # as `State` had it when the master last named its cell
         self._reads, self._timed_at = 0, -inf
 
     def take(self, first: First) -> None:
         """Turn the first attempt of a read to the near replica, if there is one."""
-        self._reads += 1
-        if (replica := self.replica) and first.address == self._master and first.args[0] in _NAMES:
-            if "client tracking" not in self._replicas.state.changes:
+        self._reads, state = self._reads + 1, self._replicas.state
+        if (replica := self.replica) and first.address == self._master and state.connects == self._connects:
+            if first.args[0] in _NAMES and "client tracking" not in state.changes:
                 first.replica, first.is_near = replica, True
 
     def is_final(self, error: redis.RedisError) -> bool:
         """Return whether the master would give this error of the near replica, too. Others may come from a lag."""
-        if code_of(error) == "WRONGTYPE":
-            return True
+        if not isinstance(error, redis.ResponseError) or code_of(error) in NOT_DONE or is_in_doubt(error):
+            self._give_up()
+        return code_of(error) == "WRONGTYPE"
+
+    def _give_up(self) -> None:
         self.replica, self._master, self._timed_at = None, "", time.monotonic()
-        return False
 
-    def survey(self, master: str, members: Iterable[str], identify: Callable[[str, float], Steps[None]]) -> Steps[None]:
-        """Choose anew, if that is due."""
-        now = time.monotonic()
-        if self._reads < READS or now < self._timed_at + (SURVEY_S if master == self._master else AGAIN_S):
-            return
-        self.replica, self._master, self._reads, self._timed_at = None, master, 0, now
+    def survey(self, master: str, members: Iterable[str]) -> Steps[None]:
+        """Choose anew, if that is due. After a new connection, check that the master's cell is the same."""
+        now, replicas, state = time.monotonic(), self._replicas, self._replicas.state
         with suppress(redis.RedisError):
-            trips = {master: (yield from _trip_s(self._replicas.of(master)))}
-            for address in {*members} - {master} if bar_s(trips[master]) > 0 else ():
-                with suppress(redis.RedisError):
-                    trips[address] = yield from _trip_s(self._replicas.of(address, Use.NEAR))
-            if (address := nearest(trips, master)) != master:
-                yield from identify(address, 0.0)
-                self.replica = self._replicas.of(address, Use.NEAR)
+            if self._reads >= READS and now >= self._timed_at + (SURVEY_S if master == self._master else AGAIN_S):
+                self._give_up()
+                self._reads = 0
+                yield from self._choose(master, members)
+            if self.replica and master == self._master and (connects := state.connects) != self._connects:
+                if (yield from _asked(replicas.of(master))) == state.near_cell:
+                    self._connects = connects
+                else:
+                    self._give_up()
+
+    def _choose(self, master: str, members: Iterable[str]) -> Steps[None]:
+        replicas, trips = self._replicas, {}
+        cell, trips[master] = yield from _timed(replicas.of(master))
+        for address in {*members} - {master} if cell and bar_s(trips[master]) > 0 else ():
+            with suppress(redis.RedisError):
+                its_cell, trip_s = yield from _timed(replicas.of(address, Use.TIMING))
+                trips |= {address: trip_s} if its_cell == cell else {}
+        self._master, self._connects, replicas.state.near_cell = master, -1, cell
+        if (address := nearest(trips, master)) != master:
+            self.replica = replicas.of(address, Use.NEAR)
 
 
-def _trip_s(replica: Any) -> Steps[float]:
-    least_s = inf
+def _asked(replica: Any) -> Steps[bytes]:
+    # Returns the cell for which a replica can read, which each user may ask.
+    return bytes_of((yield Attempt(replica, SHARE, {"plan": READ}, 0.0)))
+
+
+def _timed(replica: Any) -> Steps[tuple[bytes, float]]:
+    cell, least_s = b"", inf
     for _ in range(TRIPS):
         began = time.monotonic()
-        yield Attempt(replica, ("HELLO", b"FPL"), {"plan": READ}, 0.0)  # which each user may send
+        cell = yield from _asked(replica)
         least_s = min(least_s, time.monotonic() - began)
-    return least_s
+    return cell, least_s

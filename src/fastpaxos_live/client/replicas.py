@@ -3,13 +3,14 @@
 import weakref
 from enum import IntEnum, auto
 from functools import partial
+from math import inf
 from typing import Any
 
 import redis
 import redis.asyncio
 
 from ..text import parse_address
-from .connections import READWRITE, AsyncPool, Pool, State
+from .connections import READWRITE, SHARE, AsyncPool, Pool, State
 from .lines import Packer
 from .options import OF_POOL, UNIX, login_for, settings
 from .replica import AsyncReplica, Replica, has_short_way
@@ -17,7 +18,6 @@ from .replica import AsyncReplica, Replica, has_short_way
 # Without the option `socket_timeout`, a request that is not simply repeated gets this much more time. That makes the
 # 5 s of redis-py.
 SLOW_S = 3.0
-NEAR_S = 0.5  # after which a read at a near replica goes to the master instead
 
 
 class Use(IntEnum):
@@ -28,6 +28,11 @@ class Use(IntEnum):
     PLAIN = auto()  # so it does here, for redis-py's own pipelines and whoever takes the client's pool
     SUBSCRIBED = auto()
     NEAR = auto()  # for reads, which a follower forwards
+    TIMING = auto()  # of round trips
+
+
+_LAST = {Use.REDIRECTED: READWRITE, Use.NEAR: SHARE}  # after READWRITE, a follower answers MOVED
+_TIMEOUTS_S = {Use.NEAR: 0.5, Use.TIMING: 0.05}  # at most, since a read waits meanwhile
 
 
 class Replicas:
@@ -49,16 +54,15 @@ class Replicas:
 
     def _make(self, address: str, use: Use) -> Any:
         connect = self.state.connect_async if self._is_async else self.state.connect
-        last = READWRITE if use is Use.REDIRECTED else ()  # after it, a follower answers MOVED
-        options: dict[str, Any] = self.options | {"redis_connect_func": partial(connect, last=last)}
+        options: dict[str, Any] = self.options | {"redis_connect_func": partial(connect, last=_LAST.get(use, ()))}
         if use is Use.SUBSCRIBED:  # a channel may be silent for any time, and a cache would wrap the connection
             options = {"socket_keepalive": True} | {name: one for name, one in options.items() if "cache" not in name}
         is_unix = address.startswith(UNIX)
         options |= {"unix_socket_path": address.removeprefix(UNIX)} if is_unix else parse_address(address)._asdict()
         if use is Use.PLAIN and self.slow_s:
             options["socket_timeout"] += self.slow_s
-        for name in ("socket_timeout", "socket_connect_timeout") if use is Use.NEAR else ():
-            options[name] = min(options[name] or NEAR_S, NEAR_S)
+        for name in ("socket_timeout", "socket_connect_timeout") if use in _TIMEOUTS_S else ():
+            options[name] = min(options[name] or inf, _TIMEOUTS_S[use])
         kind, parser = (options.pop(name, None) for name in OF_POOL)
         replica: Any = (AsyncReplica if self._is_async else Replica)(**options)
         replica.owner, replica.has_short_way = self._client, self.has_short_way

@@ -4,6 +4,7 @@ import re
 import time
 from collections.abc import Callable, Sequence
 from contextlib import suppress
+from itertools import filterfalse
 from math import ceil
 from typing import Any
 
@@ -83,7 +84,7 @@ class Seed(Cell):
         reply = yield from self.router.send(lambda: args, options | {"plan": plan}, deadline, first)
         yield from self._list_members()
         if plan is READ and not self.router.is_active:
-            yield from self.near.survey(self.address, self.addresses, self._identify)
+            yield from self.near.survey(self.address, filterfalse(self.is_unreached, self.addresses))
         return reply
 
     def _asked(self, args: Args, options: dict[str, Any], deadline: float) -> Steps[Any]:

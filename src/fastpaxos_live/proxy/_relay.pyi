@@ -69,7 +69,7 @@ class Carrier:
 
     end: End
     riders: list[Link]  # of its step
-    has_failed: bool  # it broke under a step, or a follower has answered with an error
+    has_failed: bool  # it broke under a step, or a follower has said that it can't serve
     is_retired: bool  # it is closed after its step
 
     def __init__(self, pool: Pool, end: End, bound_as: list[bytes]) -> None:

@@ -170,7 +170,10 @@ cdef class Carrier:
                 return is_cut[0] and not buf_size(&end.input)
             # A follower may lag, or lack a master. Only the master's errors are those of a direct connection.
             if end.first()[0] == c'-' and not self.bound_as and not begins(end.first(), size, b"-WRONGTYPE"):
-                self.has_failed = True
+                if begins(end.first(), size, b"-ERR ") or begins(end.first(), size, b"-NOPERM "):
+                    link.alone_until = relay.ticks + ALONE_TICKS   # more likely that client's mistake
+                else:
+                    self.has_failed = True
                 return False
             if link.ride is self:
                 link.complete(end.first(), size, 1)

@@ -671,7 +671,7 @@ class Conversation:
         return _Stage(partial(self._send, *requests), take or self._expect)
 
     def _expect(self, reply: bytes) -> bool:
-        if is_transient(reply) or reply == ERR_FULL and (self._shared.sharing.make_room() or self._has_served):
+        if is_transient(reply) or reply == ERR_FULL and self._has_served:
             raise _Broken
         if reply[:1] != b"-":
             return True

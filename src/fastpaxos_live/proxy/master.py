@@ -65,6 +65,7 @@ class Master:
         self._members: dict[Address, tuple[bytes, Address | None]] = {}  # as whom each answers: name, listed address
         self._terms: dict[Address, tuple[bytes, int]] = {}  # by each one's last answer, with its applied instance
         self._trips: dict[Address, tuple[float, int]] = {}  # on the present connection: the shortest, and their number
+        self._full: dict[bytes, Address] = {}  # the members with data, by the master's last answer
         self._tasks: dict[Address, Task] = {}
         self._changed: dict[Address, Event] = {}  # for which each task waits
         self._follow(addresses)
@@ -156,7 +157,7 @@ class Master:
         known = {self._members.get(given) for given in self._given}
         others = [member for name, member in members.items() if (name, member) not in known]
         if address == self.address and int(epoch):
-            self.confirmed_at, self.is_alone = self.now(), len(members) == 1
+            self.confirmed_at, self.is_alone, self._full = self.now(), len(members) == 1, members
             self._follow(others)
         elif not self.is_there.is_set and not self._untried:  # a follower's list may be outdated, so it only adds
             self._follow([*self._tasks, *others])
@@ -205,7 +206,13 @@ class Master:
 
     def nearest(self) -> Address | None:
         """Return the replica for reads."""
-        trips = {address: trip_s for address, (trip_s, count) in self._trips.items() if count >= TRIPS}
+        cell = self.term()[0].rpartition(b".")[0]
+        trips = {
+            address: trip_s
+            for address, (trip_s, count) in self._trips.items()
+            if count >= TRIPS and self._members[address][0] in self._full
+            if self._terms[address][0].rpartition(b".")[0] == cell
+        }
         best = self.address and nearest(trips, self.address)
         return self.address if best and self._epochs.get(best) else best  # another way to a master is of no use
 

@@ -15,11 +15,11 @@ CARRIERS_MAX = 128
 IDLE_TICKS = 40  # after which one is closed
 SILENT_TICKS = 2  # after which the reads at a follower go to the master instead: sooner than at a failover
 OPENING_S = 2.0
-PAUSE_S = 1.0  # after the master has refused one
-SHUN_S = 10.0  # for which a follower that has failed gets no reads, and a full master no shared connections
-FREEING_S = 1.0  # for the master to notice that they are closed
+PAUSE_S = 1.0  # after one could not be opened
+REFUSED_S = 10.0  # after the master has refused one
+SHUN_S = 10.0  # for which a follower that has failed gets no reads
 
-_Key = tuple[bool, tuple[bytes, ...]]  # whether the clients are on other machines, and the arguments of SHARE
+_Key = tuple[bool, tuple[bytes, ...]]  # whether the clients are on other machines, and their state as SHARE takes it
 
 
 @dataclass(slots=True, weakref_slot=True)
@@ -51,7 +51,6 @@ class Sharing:
         self._master = master
         self._groups: WeakValueDictionary[_Key, Group] = WeakValueDictionary()
         self._paused: list[tuple[float, Group, Pool]] = []  # until then these ask for no connection
-        self._freed_at = -inf
         self.connections: dict[End, _Connection] = {}
         self.connections_max = CARRIERS_MAX
 
@@ -74,12 +73,12 @@ class Sharing:
         master, group = self._master, self._groups[key]
         pool, now = group.writes if is_writing else group.reads, master.now()
         address, bound_as = self._target(group, pool), master.new_binding()
-        is_full = len(self.connections) >= self.connections_max or now < self._freed_at + SHUN_S
-        if address is None or not bound_as or is_full:
+        if address is None or not bound_as or len(self.connections) >= self.connections_max:
             self._paused.append((now + PAUSE_S, group, pool))
             return
+        cell = master.term()[0].rpartition(b".")[0]  # a follower must be of the master's generation
         bound_as *= address == master.address
-        requests = [[b"SHARE", *key[1]], *[[b"BIND", *bound_as]] * bool(bound_as)]
+        requests = [[b"SHARE", cell, *key[1]], *[[b"BIND", *bound_as]] * bool(bound_as)]
         end: End = group.dial(address, lambda: self._take(end))
         self.connections[end] = _Connection(group, pool, address, now, bound_as, len(requests))
         end.write(b"".join(encode(b"FPL.PROXY", *words) for words in requests))
@@ -96,7 +95,8 @@ class Sharing:
         elif reply is not None or end.has_ended:
             del self.connections[end]
             end.abort()
-            self._paused.append((self._master.now() + PAUSE_S * (end.reason != MOVED), one.group, one.pool))
+            pause_s = REFUSED_S if reply and one.bound_as else PAUSE_S * (end.reason != MOVED)
+            self._paused.append((self._master.now() + pause_s, one.group, one.pool))
             if not one.bound_as and end.reason != MOVED:
                 one.group.shuns_until = self._master.now() + SHUN_S
 
@@ -130,10 +130,3 @@ class Sharing:
         for end in [*self.connections]:
             end.reason = MOVED
             end.abort()
-
-    def make_room(self) -> bool:
-        """Give their places at a full master to clients. Return whether another attempt may find one."""
-        if any(not end.is_closed for end in self.connections):
-            self._freed_at = self._master.now()
-            self.close()
-        return self._master.now() < self._freed_at + FREEING_S

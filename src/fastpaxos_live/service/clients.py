@@ -82,6 +82,7 @@ class Clients:
         self.by_conn: dict[int, Client] = {}
         self.by_id: dict[int, Client] = {}  # in ascending order; a connection that was killed is no longer here
         self.bound: dict[bytes, Client] = {}  # by `bound_as`
+        self.shared: dict[int, Client] = {}  # by `conn`: those of FPL.PROXY SHARE, which give way to others
         self.local = local
         self._replica = replica
         self._runtime = runtime
@@ -115,9 +116,16 @@ class Clients:
         with suppress(KeyError):  # the edge has closed it, and not yet reported that
             self._replica.cut_client(client.conn)
 
+    def make_room(self, most: int) -> None:
+        """Close a shared connection if there are more connections than that."""
+        if len(self.by_id) > most:
+            self.cut(next(reversed(self.shared.values())))
+
     def _end(self, client: Client) -> None:
         self.by_id.pop(client.id, None)
         self.bound.pop(client.bound_as, None)
+        if self.shared.get(client.conn) is client:
+            del self.shared[client.conn]
         client.is_open = False
         if client.task is not None:
             client.task.cancel()

@@ -196,7 +196,7 @@ class Service:
             self._config_commands,
             WaitCommands(replica, runtime, cell, self.settings, self.copies, self.syncs),
             SentinelCommands(replica, runtime, cell, self.sentinel, messages),
-            ProxyCommands(host.context, cell, clients, self.hub, self.sentinel, self.access),
+            ProxyCommands(host.context, cell, clients, self.hub, self.sentinel, self.access, self.settings),
             UserCommands(runtime, system, cell, self.access, self.table),
             ClusterCommands(replica, cell, clients, self.agent),
             MemberCommands(host.context, cell),
@@ -286,6 +286,8 @@ class Service:
         """Register a connection that the edge has accepted from `address`."""
         self.counters.connections += 1
         self.clients.open(conn, address)
+        if self.clients.shared:
+            self.clients.make_room(self.settings.number("maxclients") * 3 // 4)
 
     def own_newest(self, login: int) -> None:
         """Mark the newest connection as one from the replica to itself, and give it `login`."""

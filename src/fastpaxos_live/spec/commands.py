@@ -403,8 +403,8 @@ GROUPS["server"] = [
             "settle", "id term step:integer since:integer", OF_PROXY, "0.9.0",
             "Ends a bound connection, and returns the replies that its last step has had.", acl="@connection"),
         Command(
-            "share", "protover:integer index:integer [username password]", OF_PROXY, "0.9.0",
-            "Does the work of HELLO and SELECT for a connection that clients share.", acl="@connection"),
+            "share", "[cell [protover:integer index:integer [username password]]]", OF_PROXY, "0.9.0",
+            "Prepares a spare connection for that cell; alone, it returns the cell for which this replica can read.", acl="@connection"),
         help_since="0.8.0"),
     container(
         "fpl.tunnel", "0.5.0", "Leads a tool that reaches only this port to another port of the cell.",

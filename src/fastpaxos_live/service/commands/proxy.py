@@ -4,6 +4,7 @@ from ...codec.reply import OK
 from ...host.context import Context
 from ...host.pushes.hub import Hub
 from ...spec import phrases
+from ...spec.commands import COMMANDS
 from ...spec.levels import LEVEL_STEPS
 from ...spec.limits import DATABASES_MAX
 from ..arguments import BAD_INTEGER, SYNTAX, parse_integer
@@ -12,6 +13,7 @@ from ..clients import Clients
 from ..reply import LATER, CommandError, Encoded
 from ..request import Request
 from ..sentinel import Sentinel
+from ..settings import Settings
 from ..users.access import NO_AUTH, Access
 from .pubsub import may_subscribe
 
@@ -19,7 +21,8 @@ _GAP = "NOMESSAGES this replica does not have all messages after that position"
 _BEHIND = f"NOMESSAGES this replica {phrases.BEHIND} yet"
 _NOT_SERVING = "TRYAGAIN this replica does not serve that term"
 _NOT_FINAL = "TRYAGAIN the outcome is not final yet"
-_NO_HEARTBEAT = "TRYAGAIN this replica does not follow a master"
+_NO_READS = "TRYAGAIN this replica does not read for that cell now"
+_CROWDED = "TRYAGAIN the other half of maxclients is kept for clients"
 ID_BYTES = 16
 DRAIN_S = 1.0  # for the entries of a connection that is settled in its own term; then the proxy asks again
 
@@ -28,7 +31,14 @@ class ProxyCommands:
     """The subcommands of FPL.PROXY."""
 
     def __init__(
-        self, context: Context, cell: Cell, clients: Clients, hub: Hub, sentinel: Sentinel, access: Access
+        self,
+        context: Context,
+        cell: Cell,
+        clients: Clients,
+        hub: Hub,
+        sentinel: Sentinel,
+        access: Access,
+        settings: Settings,
     ) -> None:
         self._context = context
         self._replica = context.replica
@@ -37,6 +47,7 @@ class ProxyCommands:
         self._hub = hub
         self._sentinel = sentinel
         self._access = access
+        self._settings = settings
 
     async def fpl_proxy_master(self, request: Request) -> object:
         if len(request.args) > 3:
@@ -73,21 +84,40 @@ class ProxyCommands:
         client.is_proxied, client.bound_as, self._clients.bound[id] = True, id, client
         return Encoded(OK)
 
+    def _reads_for(self) -> str:
+        # Returns the cell and its generation, or nothing if this replica can't serve or forward their reads now.
+        status = self._replica.status()
+        can_read = status["master"] and status["voting"] and not self._cell.me.witness
+        return self._identity() if can_read and not self._replica.cluster_map() else ""
+
     async def fpl_proxy_share(self, request: Request) -> object:
-        """Prepare a shared connection, without a trace in the statistics of the clients' commands."""
-        client, (resp, database), login = request.client, map(parse_integer, request.args[2:4]), request.args[4:]
-        if resp not in (2, 3) or database is None or not 0 <= database < DATABASES_MAX or len(login) not in (0, 2):
+        """Prepare a connection for short steps, without a trace in the statistics of the clients' commands."""
+        if len(request.args) == 2:
+            if not self._access.is_authenticated(request.client):
+                raise CommandError(NO_AUTH)
+            return self._reads_for()
+        client, (cell, *state), login = request.client, request.args[2:5], request.args[5:]
+        if len(request.args) not in (3, 5, 7):
             raise CommandError(SYNTAX)
-        self._refuse_cluster()
-        if not await self._cell.catch_up(request):
-            raise CommandError(_NO_HEARTBEAT)
+        resp, database = map(parse_integer, state) if state else (client.resp, 0)
+        if resp not in (2, 3) or database is None or not 0 <= database < DATABASES_MAX:
+            raise CommandError(SYNTAX)
         if login:
+            await self._access.await_password(request, *login)
             self._access.authenticate(request, *login)
-        if not self._access.is_authenticated(client) or database and not self._access.allowed(client.login, ["select"]):
+        if not self._access.is_authenticated(client):
             raise CommandError(NO_AUTH)
+        if database and (denial := self._access.refusal(client, COMMANDS["select"], [b"SELECT", state[1]])):
+            raise CommandError(denial)
+        if not cell or cell != self._reads_for().encode():
+            raise CommandError(_NO_READS)
+        if 2 * len(self._clients.by_id) > self._settings.number("maxclients"):
+            raise CommandError(_CROWDED)
         client.resp, client.readonly = resp, not self._cell.is_current()  # so that no setting redirects its reads
         self._clients.update_core(client)
-        self._replica.select_client(client.conn, database)
+        self._clients.shared[client.conn] = client
+        if state:
+            self._replica.select_client(client.conn, database)
         return Encoded(OK)
 
     async def fpl_proxy_settle(self, request: Request) -> object:

@@ -52,7 +52,7 @@ def redacted(name: str, args: list[bytes]) -> list[bytes]:
         case "fpl.proxy|bind" | "fpl.proxy|settle":  # the id is the right to a connection's replies
             secret = {2}
         case "fpl.proxy|share":
-            secret = {4, 5}
+            secret = {5, 6}
         case "config|set":
             secret = {at + 1 for at in range(2, len(args)) if args[at].lower() in SECRET_SETTINGS}
         case _:
