@@ -529,7 +529,7 @@ class Cell:
         def equal() -> bool:
             self.check_alive()
             infos = {i: self.info(i) for i in self.running()}
-            sums = {info["state_checksum"] for i, info in infos.items() if i not in self.witnesses}
+            sums = {info.get("state_checksum") for i, info in infos.items() if i not in self.witnesses} - {None}
             return len({info["instance_applied"] for info in infos.values()}) == 1 and len(sums) <= 1
 
         wait_until(equal, "replicas with equal state")

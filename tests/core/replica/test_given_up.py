@@ -241,6 +241,20 @@ def test_a_long_pipeline_waits_after_a_stall_for_the_fin_that_may_be_behind_it(c
         assert ended(cell, me) == OK * 102
 
 
+def test_a_replica_without_a_master_sleeps_while_such_a_pipeline_waits(core):
+    cell = started(core, wait_master_us=10_000)
+    me = cell.place("follower")
+    for other in cell.others(me):
+        cell.stop(other)
+    run(cell, 1_500_000)
+    with stall(cell, me):
+        pass
+    cell.step()
+    cell.feed_client(me, *[b"SET other " + b"x" * 1000] * 100)
+    run(cell, 20_000)
+    assert cell.replies[me] == b"" and cell.replicas[me].wakeup() > cell.now_us
+
+
 @pytest.mark.parametrize("is_appointed_first", [False, True])
 def test_a_connection_that_writes_for_a_client_is_given_up_with_it(core: str, where: str, is_appointed_first) -> None:
     cell = started(core)
