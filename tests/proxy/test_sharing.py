@@ -1,11 +1,13 @@
 """The clients of a proxy share connections, and read at the nearest replica. In the simulator, times are exact."""
 
 import re
+from collections import Counter
 
 import pytest
-from tests.proxy.dialogues import PASSWORD, encoded
-from tests.proxy.playing import Replies
-from tests.proxy.simulated import BREAKS, FAILOVERS, Cell, Fault, _Proxied
+from tests.proxy.dialogues import PASSWORD, dialogue, encoded
+from tests.proxy.playing import CALLED, UNCOUNTED, Replies, described, difference, unequal
+from tests.proxy.simulated import BREAKS, FAILOVERS, Cell, Fault, World, _Direct, _Proxied
+from tests.proxy.test_differential import seeds, sizes
 
 from fastpaxos_live.proxy import sharing
 from fastpaxos_live.proxy.kinds import RIDING
@@ -116,6 +118,18 @@ def test_each_rider_writes_once_whatever_breaks(kind):
     assert [int(app.ask(f"GET n{number}").split()[1]) for number, app in enumerate(apps)] == counts
 
 
+def test_riders_behind_a_cut_go_on_alone():
+    """The errors before a write fill what its mark may take, as they would with a full disk."""
+    cell = Cell(0, is_locked=False)
+    apps = sharers(cell, 6)
+    for number, app in enumerate(apps):
+        app.send(*["SET k v EX x"] * 150 if number < 4 else ["INCR n", "INCR n"])
+    assert len((carrier := apps[0].link.ride).riders) == 6
+    assert all(app.reply().startswith(b"-ERR value") for app in apps[:4] for _ in range(150))
+    assert sorted(app.reply() for app in apps[4:] for _ in range(2)) == [b":%d\r\n" % n for n in (1, 2, 3, 4)]
+    assert apps[0].rides("INCR n") and not carrier.end.is_closed
+
+
 def test_the_write_of_a_rider_that_has_gone_is_not_repeated():
     cell = Cell(0, is_locked=False)
     gone, stays = sharers(cell, 2)
@@ -143,7 +157,9 @@ def test_a_shared_connection_gives_no_rights():
 
 def test_share_needs_the_cell_and_the_rights_of_its_parts():
     cell = Cell(0, is_locked=True)
-    cell.ask([encoded("ACL SETUSER ann on >pw ~* +@all -select"), encoded("ACL SETUSER bob reset on >pw ~k +get +select")])
+    cell.ask(
+        [encoded("ACL SETUSER ann on >pw ~* +@all -select"), encoded("ACL SETUSER bob reset on >pw ~k +get +select")]
+    )
     own = cell.ask([encoded("FPL.PROXY SHARE")])[0].split()[1].decode()
     refused = ["", "$", "$ 2 0", "$ 2 0 ann wrong", "$ 2 1 ann pw", "$ 4 0 ann pw", "$ 2 16 bob pw", "$ 2 0 ann"]
     for text in [*refused, "$1 2 0 ann pw", "$ 3 0 ann pw", "$ 2 1 bob pw"]:
@@ -269,3 +285,47 @@ def test_rights_hold_at_a_near_replica():
     assert ann.ask("GET k").startswith(b"-NOPERM")
     cell.ask([encoded("ACL SETUSER ann +get")])
     assert ann.ask("GET k") == b"$1\r\n0\r\n"
+
+
+class OneByOne(World):
+    """Its clients pause after each request, so that many are steps of their own, and can ride."""
+
+    rides: Counter
+
+    async def send(self, client, data):
+        for part in re.split(rb"(?<=\r\n)(?=\*\d)", data, maxsplit=20):
+            self._client(client).send(part)
+            for link in self._cell.proxy.clients:
+                self.rides[link.ride.end.socket.node.serving if link.ride else None] += 1
+            self._cell.wait(6 * TRIP_US)
+
+
+def successes(cell):
+    """Return the calls that have not failed, summed over the replicas. A follower's failures are repeated."""
+    found = Counter()
+    for node in cell.nodes[1:]:
+        socket, replies = _Direct(cell, node), Replies()
+        socket.send(encoded("INFO commandstats"))
+        cell.until(lambda socket=socket: socket.received.endswith(b"\r\n\r\n"))
+        replies.feed(bytes(socket.received))
+        for name, calls, failed in re.findall(rb"cmdstat_(\S+?):calls=(\d+),\S*failed_calls=(\d+)", replies.whole[0]):
+            found[name] += (int(calls) - int(failed)) * (not name.startswith(UNCOUNTED))
+        socket.close()
+    return found
+
+
+@sizes(25, 1000)
+def test_dialogues_are_the_same_with_a_near_replica(fresh_seed, count):
+    cell, _, app = near_follower()
+    app.socket.close()
+    world = OneByOne(cell, lambda: _Proxied(cell.proxy.accept()))
+    world.rides = Counter()
+    for seed in seeds(fresh_seed, count):
+        talk = dialogue(seed, is_interrupted=True, left_out=["huge_read"])
+        if not talk.is_locked:
+            before, direct, between = successes(cell), cell.direct.play(talk), successes(cell)
+            assert not (found := difference(talk, direct, world.play(talk))), f"{found}\n{described(talk)}"
+            names = unequal(successes(cell) - between, between - before) if talk.has_equal_stats else set()
+            has_scripts = any((between - before)[name] for name in (b"eval", b"evalsha", b"eval_ro", b"fcall"))
+            assert names <= (CALLED if has_scripts else set()), described(talk)
+    assert world.rides[True] and world.rides[False], "some have ridden to the master, and some to the follower"
