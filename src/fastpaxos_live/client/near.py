@@ -1,4 +1,4 @@
-"""A client's plain reads go to a replica that is much nearer than the master. After any trouble there, they go back."""
+"""A client's plain reads go to a replica that is much nearer than the master. If it fails, they go back."""
 
 import time
 from collections.abc import Iterable
