@@ -30,6 +30,7 @@ POWERS = {
     "fpl.member|list": [["CLUSTER NODES"], ["ROLE"]],
     "fpl.proxy|bind": [[]],  # it changes only its own connection
     "fpl.proxy|settle": [[]],  # the secret id of a connection is the right to its replies
+    "fpl.proxy|share": [[]],  # it changes only its own connection, and checks the right to SELECT
     "fpl.proxy|master": [["CLUSTER NODES"], ["ROLE"]],
     "fpl.proxy|resume": [["SUBSCRIBE c"], ["PSUBSCRIBE c"], ["SSUBSCRIBE c"]],
     "fpl.stopchanges": [[SETTING]],

@@ -63,7 +63,10 @@ class Wire:
     def _carry(self, source, sink, direction, facts):
         with source, suppress(OSError):
             while data := source.recv(1 << 16):
-                if not facts.setdefault("watches", b"MASTER" in data) and direction in self.budgets:
+                if direction == "up":  # a cut while a shared connection opens would interrupt no request
+                    facts["opens"] = b"\r\nSHARE\r\n" in data
+                is_spared = facts.setdefault("watches", b"MASTER" in data) or facts.get("opens")
+                if not is_spared and direction in self.budgets:
                     if self.budgets[direction] < len(data):
                         self.cuts += 1
                         sink.sendall(data[: self.budgets.pop(direction)])
