@@ -75,7 +75,7 @@ class _Upstream:
 class _Downstream:
     """A client's connection to the proxy, with what a client uses of a `Link`."""
 
-    lost = False
+    lost = dead = False
     successes = 0
     node = None  # so the faults that aim at the clients of a replica leave it alone
 

@@ -185,7 +185,8 @@ class Subscriber(Pushed):
             self._toggle(self.random.choice((CHANNEL, PATTERN)))
 
     def check(self) -> None:
-        if self.link is not None and not self.readers:
+        # A crash ends a connection, also if its client has not noticed that yet.
+        if self.link is not None and not self.link.dead and not self.readers:
             before = self.world.now - 2 * REMIND_US - self.world.plan.lease_us
             for subscription in self._subscriptions.values():
                 self.messages.check_arrived(subscription, before, partial(self.world.is_settled, before))
