@@ -12,6 +12,7 @@ from tests.kit.programs import run
 from tests.kit.proxies import proxy_to
 
 from fastpaxos_live.client import AsyncClient, Client
+from fastpaxos_live.client.near import READS
 from fastpaxos_live.nearest import nearest
 from fastpaxos_live.testing import HOST, LONG_LEASE, Cell, connect, wait_until
 
@@ -24,7 +25,7 @@ def place(tmp_path_factory):
         cell = stack.enter_context(Cell(tmp_path_factory.mktemp("near"), lease=LONG_LEASE, settings=settings))
         master = cell.wait_ready()
         near, other = sorted({*cell.ids} - {master})
-        ports = [*stack.enter_context(far_ports([cell.ports[master], cell.ports[other]], 2.0)), cell.ports[near]]
+        ports = [*stack.enter_context(far_ports([cell.ports[master], cell.ports[other]], 5.0)), cell.ports[near]]
         yield cell, near, [f"{HOST}:{port}" for port in ports]
 
 
@@ -57,6 +58,18 @@ def test_near_reads_are_fresh_and_outlast_a_hang(place):
             assert [client.get("n") for _ in range(5)] == [b"5"] * 5
         finally:
             cell.resume(near)
+
+
+def test_a_follower_that_stalled_while_it_was_timed_is_timed_again(place):
+    cell, near, addresses = place
+    with Client(*addresses) as client:
+        client.get("n")
+        cell.pause(near)
+        try:
+            assert [client.get("n") for _ in range(READS + 1)] == [None] * (READS + 1)
+        finally:
+            cell.resume(near)
+        go_near(cell, near, lambda: client.get("n"))
 
 
 def test_tasks_read_near_with_the_rights_of_now(place):

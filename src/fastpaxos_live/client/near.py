@@ -21,6 +21,7 @@ from .routing import Steps
 READS = 100  # before the round trips are timed, which a short program would not gain by
 SURVEY_S = 600.0  # after which they are timed again
 AGAIN_S = 30.0  # likewise, if the master has changed or the near replica has failed
+DOUBT_S = 0.5  # likewise, doubled each time, while the master is far and no follower seems near: one may have stalled
 
 # A cursor belongs to one replica.
 _NAMES = {name for name, plan in PLANS.items() if plan is READ and not name.lower().endswith(("scan", "ping"))}
@@ -35,6 +36,7 @@ class Near:
         self._master = ""  # when it was chosen
         self._connects = -1  # as `State` had it when the master last named its cell
         self._reads, self._timed_at = 0, -inf
+        self._pause_s = self._doubt_s = DOUBT_S
 
     def take(self, first: First) -> None:
         """Turn the first attempt of a read to the near replica, if there is one."""
@@ -56,7 +58,7 @@ class Near:
         """Choose anew, if that is due. After a new connection, check that the master's cell is the same."""
         now, replicas, state = time.monotonic(), self._replicas, self._replicas.state
         with suppress(redis.RedisError):
-            if self._reads >= READS and now >= self._timed_at + (SURVEY_S if master == self._master else AGAIN_S):
+            if self._reads >= READS and now >= self._timed_at + (self._pause_s if master == self._master else AGAIN_S):
                 self._give_up()
                 self._reads = 0
                 yield from self._choose(master, members)
@@ -76,6 +78,9 @@ class Near:
         self._master, self._connects, replicas.state.near_cell = master, -1, cell
         if (address := nearest(trips, master)) != master:
             self.replica = replicas.of(address, Use.NEAR)
+        is_settled = self.replica or bar_s(trips[master]) <= 0
+        self._doubt_s = DOUBT_S if is_settled else min(2 * self._doubt_s, SURVEY_S)
+        self._pause_s = SURVEY_S if is_settled else self._doubt_s
 
 
 def _asked(replica: Any) -> Steps[bytes]:
