@@ -9,7 +9,7 @@ from typing import Annotated
 
 import typer
 
-from fastpaxos_live.cli.choices import seconds_option
+from fastpaxos_live.cli.choices import Core, seconds_option
 from fastpaxos_live.cli.output.work import read_earlier
 from fastpaxos_live.config.cell import ConfigError
 from fastpaxos_live.ops.profile.sampling import Sampler
@@ -43,13 +43,6 @@ class Role(StrEnum):
 
     master = "master"
     follower = "follower"
-
-
-class Core(StrEnum):
-    """One core, as an option."""
-
-    compiled = "compiled"
-    reference = "reference"
 
 
 def profile(
@@ -107,7 +100,7 @@ def profile(
             asked = replace(asked, value_bytes=requests.value_bytes)
         limit = parse_size(batch_bytes) if batch_bytes else setting.batch_bytes
         setting = replace(setting, batch_bytes=limit, fsync=fsync.lower() or setting.fsync)
-        setting = replace(setting, core=core.value) if core else setting
+        setting = replace(setting, core=core.role) if core else setting
         setting = setting if window is None else replace(setting, window=window)
         setting.check()
         asked = _with_load(asked, load_of(load, clients, depth, asked.shape))

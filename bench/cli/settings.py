@@ -15,6 +15,7 @@ from typing import Annotated, Any
 import typer
 from rich.console import Console
 
+from fastpaxos_live.cli import choices
 from fastpaxos_live.text import quoted
 
 from ..load.redis_benchmark import Shape
@@ -69,6 +70,8 @@ class Core(StrEnum):
 
     compiled = "compiled"
     reference = "reference"
+    cython = "cython"
+    python = "python"
     both = "both"
 
 
@@ -212,13 +215,13 @@ def _sweep(
 
 
 def _cores(core: Core | None, usual: Sequence[str]) -> Sequence[str]:
-    return usual if core is None else list(CORES) if core is Core.both else [core.value]
+    return usual if core is None else list(CORES) if core is Core.both else [choices.Core(core).role]
 
 
 def _check_program(line: str, has_other_load: bool, core: Core | None) -> None:
     if not line:
         return
-    if has_other_load or core not in (None, Core.compiled):
+    if has_other_load or core not in (None, Core.compiled, Core.cython):
         fail("--run brings its own load, and needs the compiled core: leave out the options for loads and cores", 2)
     try:
         words = shlex.split(line)

@@ -1,6 +1,6 @@
 """The compiled core: the same names as `reference_core`, and single steps and counts for tests and benchmarks."""
 
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Sequence
 from typing import Any
 
 from . import interfaces
@@ -21,6 +21,9 @@ def split_huge_pages() -> None: ...
 def give_back_pages(block: int, size: int) -> None: ...
 def use_vectors(is_wanted: bool) -> bool: ...
 def xxh3_variants(data: bytes, start: int, seed: int) -> dict[str, int]: ...
+def operation_of(words: Sequence[bytes]) -> bytes:
+    """Return the operation of a request in database 0, or b"" if it has none."""
+
 def drain_packed(member: interfaces.LogMember) -> bytes:
     """Do what `drain_values` does, but return the entries packed: each is its size in 4 bytes, and its value."""
 

@@ -5,20 +5,30 @@ A driver feeds a replica bytes and the time, lets it take a turn, and drains byt
 core does no I/O, and asks the system only for memory. The simulator drives it through the class below; the server
 calls the same C functions without the GIL, through _core.pxd.
 
-The hot path, in the order in which a write takes it:
+The hot path of a write. Each function is called by the one before it, or by the last of the line above with less
+indentation. `~>` is a call through a pointer, or into generated code. edge_* and writer_* are in server/edge/.
 
-  request     replica_run      core/replica/requests.pyx   parses RESP in place, and encodes an operation
-  batching    admit_write      core/replica/admission.pyx  judges the operation, and appends it to the open batch
-              replica_seal     core/replica/batch.pyx      makes one log entry of the batch, at the end of a turn
-  checksum    value_seal       core/codec/frames.pyx       hashes the entry once, for the disk and for all followers
-              xxh3             core/base/xxh3.pyx          is that hash, with the processor's vector instructions
-  log append  log_propose      core/log/paxos.pyx          gives the entry the next instance, in an ACCEPT frame
-              disk_append      core/log/disk.pyx           adds the frame to the open write group
-              log_drain        core/log/disk.pyx           hands the group out: one write and one sync for all of it
-  acceptor    log_fed          core/log/arrival.pyx        verifies a follower's frames where they were received
-              accept           spec/acceptor.py            is the rule; the build compiles it into acceptor_step
-              log_durable      core/log/events.pyx         releases the ACK once its group is synced
-  commit      replica_deliver  core/replica/batch.pyx      applies what a majority has, and writes the replies
+  _on_ready > _run > _take_rounds > edge_rounds > edge_round    uvloop calls this when the edge's epoll set has events
+    edge_dispatch > log_durable                                 a group is synced: its ACKs leave
+    edge_read_peers > edge_read_peer > log_fed                  verifies frames where they were received
+      arrival_on_frame > arrival_on_message
+        arrival_step > paxos_step ~> acceptor_step              a follower accepts; at the master an ACK commits
+        paxos_apply_chosen ~> replica_deliver                   applies what a majority has, and writes the replies
+          replica_apply_with_hooks > db_run_next
+            db_run_hashed > db_perform ~> db_run_set
+    edge_read_clients > edge_read_own > edge_read_first > edge_read_client > edge_feed
+      replica_client_fed > replica_fed > replica_run_fed > replica_run
+        replica_parse > resp_dispatch                           parses RESP in place, and encodes an operation
+        request_execute > request_begin > request_dispatch
+          admit_write > batch_append                            judges it, and appends it to the open batch
+    replica_turn > replica_schedule > replica_seal              makes one log entry of the batch
+      value_seal > value_checksum > xxh3                        hashes it once, for the disk and for all followers
+      log_propose > paxos_step                                  the machine `reign` makes an ACCEPT of it
+        paxos_execute > paxos_send_accept > paxos_step          the master's own acceptor accepts that
+          paxos_execute > disk_append                           adds the frame to the open write group
+    edge_write > writer_submit                                  a thread writes the group, with one sync for all of it
+    edge_send_peers > edge_send_peer                            meanwhile the frame goes to the followers
+    edge_send_clients > edge_send_client                        and the replies to the clients
 
 The layers are included lowest first. A wheel has them in one C unit, so that the compiler inlines across them. A
 checkout compiles them apart, by the headings in each all.pxi (tools/units.py).

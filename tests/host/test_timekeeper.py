@@ -8,8 +8,8 @@ from tests.host.bed import WALL_MS, Bed
 from fastpaxos_live.host.facts import Facts
 from fastpaxos_live.host.timekeeper import Timekeeper
 from fastpaxos_live.peers.seats import Seat
-from fastpaxos_live.reference.replica.clock import CLOCK_BOUND_MS
 from fastpaxos_live.spec.cluster import PHASE_IDLE, PHASE_LOADING
+from fastpaxos_live.spec.limits import CLOCK_BOUND_MS
 
 HOUR_MS, DAY_MS = 3_600_000, 86_400_000
 

@@ -302,7 +302,7 @@ def drops() -> str:
 
 def layouts(*names: str) -> str:
     """Return the fields of these records."""
-    types = {getattr(formats, name): name for name in ("u8", "u16", "u32", "u64", "i64")}
+    types = {getattr(formats, name).__metadata__[0]: name for name in ("u8", "u16", "u32", "u64", "i64")}
     fields = Table(SPEC / "formats.py").layouts()
     rows = [
         ("" if field.at else f"`{name}`", field.at, types[field.code], field.name, field.text)

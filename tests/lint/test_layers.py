@@ -24,7 +24,7 @@ GENERATED = PACKAGE / "generated"  # made by the build from files that keep the 
 FUNCTION_MAX = 70
 
 # The packages and modules of the project that each may import; the others may import all.
-BOTTOM = {"interfaces", "_core", "reference_core", "cores", "codec", "reference", "spec"}
+BOTTOM = {"interfaces", "_core", "cores", "codec", "spec"}
 MAY_IMPORT = {
     "interfaces": {"interfaces"},
     "cores": set(),
@@ -49,7 +49,7 @@ MAY_IMPORT = {
     | {"busy_machine", "mutants", "proxy", "smc", "__init__"},
     "server": BOTTOM | {"config", "disk", "host", "peers", "scripts", "server", "service", "text", "__init__"},
     "sim": BOTTOM | {"config", "disk", "host", "mutants", "peers", "service", "sim", "smc", "spec", "text", "__init__"}
-    | {"proxy"},
+    | {"proxy", "reference"},
     "proxy": {"codec", "host", "nearest", "proxy", "request_kinds", "spec", "text"},
     "request_kinds": {"request_keys", "spec"},
     "client": {"request_keys", "request_kinds", "client", "codec", "multiop", "nearest", "spec", "text", "watch"},
@@ -103,6 +103,9 @@ PYTHON_ONLY |= {"codec/stamps"}  # the tools share this; the compiled core has i
 PYTHON_ONLY |= {"codec/words"}  # the compiled core has this in commands/args
 PYTHON_ONLY |= {"commands/groups", "codec/chunks"}  # the build links its groups, and its store reads chunks in place
 PYTHON_ONLY |= {"codec/rdb_items", "codec/rdb_write"}  # `import` shares these; in C they are in commands/dump_items
+# Files of the compiled core whose twins are in codec/, since the tools read these formats.
+FORMATS = {"store/collection", "store/fields", "store/pieces"}
+FORMATS |= {"commands/dump_items", "commands/streams_fields", "commands/streams_records"}
 # The folders of the reference core that each may import.
 BELOW = {
     "log": set(), "store": set(), "commands": {"store"}, "replica": {"log", "store", "commands"},
@@ -200,6 +203,14 @@ def test_imports_run_down() -> None:
         if kind == "ours" and name not in allowed
     ]
     assert wrong == []
+
+
+def test_the_product_does_not_import_the_reference() -> None:
+    names = {("ours", "reference"), ("ours", "reference_core")}
+    paths = [path for path in PACKAGE.rglob("*.py") if names & {*imports(path)}]
+    compiled = re.compile(r"^ *from [\w.]*\breference", re.M)
+    paths += [path for path in PACKAGE.rglob("*.p[xy][xi]") if compiled.search(path.read_text())]
+    assert set(map(name_of, paths)) == {"reference", "reference_core", "sim", "mutants"}
 
 
 def test_commands_reach_no_server_by_themselves() -> None:
@@ -375,11 +386,22 @@ def test_every_file_of_the_core_is_included_once() -> None:
     assert sorted(included(PACKAGE / "_core.pyx")) == sorted(files - {GENERATED / "mutants.pxi"})
 
 
-def test_the_map_of_the_hot_path_names_functions_where_they_are() -> None:
-    steps = re.findall(r"(\w+) +((?:core|spec)/\S+)  ", _core.__doc__)
-    assert len(steps) > 10
-    for name, file in steps:
-        assert re.search(rf"def .*\b{name}\(", (PACKAGE / file).read_text()), name
+def test_the_map_of_the_hot_path_has_no_gap() -> None:
+    code = "\n".join(re.sub("#.*", "", path.read_text()) for path in PACKAGE.rglob("*.p[xy][xi]"))
+
+    def body(name: str) -> str:
+        definitions = re.findall(rf"^(( *)c?def [^=\n]*\b{name}\(.*\n(?:\2[ )].*\n|\n)+)", code, re.M)
+        assert definitions, name
+        return "".join(text for text, _ in definitions)
+
+    last = {}  # by indentation
+    lines = re.findall(r"^( +)(\w+(?: ~?> \w+)+)", (PACKAGE / "_core.pyx").read_text().split('"""')[1], re.M)
+    for indent, chain in lines:
+        words = [last[len(indent) - 2], ">", *chain.split()] if last else chain.split()
+        for caller, arrow, name in zip(words[::2], words[1::2], words[2::2], strict=False):
+            assert body(name) and (arrow == "~>" or re.search(rf"\b{name}\(", body(caller))), (caller, name)
+        last[len(indent)] = words[-1]
+    assert len(lines) > 15
 
 
 def test_no_function_of_compiled_code_is_dead() -> None:
@@ -401,7 +423,8 @@ def test_no_function_of_compiled_code_is_dead() -> None:
 
 
 def part_of(path: Path) -> str:
-    return f"{path.parent.name}/{path.stem}"
+    part = f"{path.parent.name}/{path.stem}"
+    return f"codec/{path.stem}" if part in FORMATS else part
 
 
 def test_core_and_reference_mirror_each_other() -> None:
@@ -438,8 +461,8 @@ def constants(module: object) -> dict[str, int]:
 def test_constants_are_the_same_in_both_cores() -> None:
     for path in CORE_FILES:
         if path.parent.name != "base" and part_of(path) not in C_ONLY:
-            package = "fastpaxos_live" if path.parent.name == "codec" else "fastpaxos_live.reference"
-            compiled, named = enums(path), constants(import_module(f"{package}.{path.parent.name}.{path.stem}"))
+            package = "fastpaxos_live" if part_of(path).startswith("codec/") else "fastpaxos_live.reference"
+            compiled, named = enums(path), constants(import_module(f"{package}.{part_of(path).replace('/', '.')}"))
             assert [name for name in compiled.keys() & named.keys() if compiled[name] != named[name]] == [], path
 
 

@@ -59,14 +59,14 @@ assert cell.replicas[2].forwarding.pinged == 7
     ),
     "A new protocol rule": Toy(
         (
-            ("spec/words.py", "Propose = message(number=Number)\n",
+            ("spec/machines/words.py", "Propose = message(number=Number)\n",
              "Propose = message(number=Number)\nGreeting = message(number=Number)\n"),
             ("spec/formats.py", "ACK = 2\n", 'GREETING = 62\n"""number"""\nACK = 2\n'),
             ("spec/formats.py", '    "0": {ACCEPT,', '    "0": {GREETING, ACCEPT,'),
             ("spec/formats.py", "OF_SENDER = {", "OF_SENDER = {GREETING, "),
-            ("spec/reign.py", '        when(r.epoch > 0, m.instance >= r.epoch)\n',
+            ("spec/machines/reign.py", '        when(r.epoch > 0, m.instance >= r.epoch)\n',
              '        when(r.epoch > 0, m.instance >= r.epoch)\n        send(OTHERS, Greeting(r.number))\n'),
-            ("spec/election.py", "    def lost(e, m: Lost):",
+            ("spec/machines/election.py", "    def lost(e, m: Lost):",
              "    def greeted(e, m: Greeting):\n        e.seen = max(e.seen, m.number)\n\n    def lost(e, m: Lost):"),
         ),
         """

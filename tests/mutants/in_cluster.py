@@ -58,9 +58,9 @@ MUTANTS = (
         "                number += 1\n"
         "                part = await reign.ask_at(address, Next(move.source, stream, number), Part, 0.1)\n"),
     mutant(
-        "a refused move is not swept", "spec/move", 'm: Refused):\n        become("sweeping")',
+        "a refused move is not swept", "spec/machines/move", 'm: Refused):\n        become("sweeping")',
         'm: Refused):\n        become("idle")'),
-    mutant("a move opens during a sweep", "spec/move", 'def open(c: "idle"', 'def open(c: "idle | sweeping"'),
+    mutant("a move opens during a sweep", "spec/machines/move", 'def open(c: "idle"', 'def open(c: "idle | sweeping"'),
     mutant(
         "a ready cell is flushed", "reference/commands/ownership", "in (spec.PHASE_LOADING, spec.PHASE_READY)",
         "== spec.PHASE_LOADING"),

@@ -61,7 +61,7 @@ MUTANTS = (
         "zeroes",
     ),
     Mutant(
-        "any majority elects after a crash", "spec/crash",
+        "any majority elects after a crash", "spec/machines/crash",
         "c.partners, c.until = m.partners, m.now + m.wait", "c.partners, c.until = m.partners & {me}, m.now + m.wait",
         "lying_disk",
     ),

@@ -63,7 +63,7 @@ MUTANTS = (
         "for _ in range(count):", "for _ in range(min(count, 1)):", "remedies",
     ),
     Mutant(
-        "give slow disks no more time for an election", "spec/coordinator",
+        "give slow disks no more time for an election", "spec/machines/coordinator",
         "max(PATIENCE + c.backoff, sync_time())", "PATIENCE", "stepping",
     ),
     Mutant(

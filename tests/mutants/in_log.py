@@ -4,12 +4,12 @@ from fastpaxos_live.mutants.core_mutant import Mutant
 
 MUTANTS = (
     Mutant(
-        "take a master for dead while its entry arrives", "spec/election",
+        "take a master for dead while its entry arrives", "spec/machines/election",
         "e.carrier, e.arriving = m.number, m.now + m.wait", "e.carrier, e.arriving = m.number, m.wait",
         "long_entries",
     ),
     Mutant(
-        "give up while a majority takes an entry", "spec/reign",
+        "give up while a majority takes an entry", "spec/machines/reign",
         "r.since, r.takers = m.now, NOBODY", "r.takers = NOBODY", "long_entries",
     ),
     Mutant(

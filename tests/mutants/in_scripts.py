@@ -53,7 +53,7 @@ MUTANTS = (
     *(Mutant(*bug, "long_steps") for bug in (
         ("keep the error of a run that is repeated in a long step", "scripts/runner",
          "(reply == _NEEDS_LONG_STEP or ", "("),
-        ("resign after one's own long step", "spec/reign",
+        ("resign after one's own long step", "spec/machines/reign",
          "max(own.election.announced, own.coordinator.resend)", "own.coordinator.resend"),
         ("end a long step before its entry is applied", "reference/replica/long_steps",
          "if is_applied or", "if True or"),

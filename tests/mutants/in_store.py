@@ -4,8 +4,9 @@ from fastpaxos_live.mutants.core_mutant import Mutant
 
 MUTANTS = (
     Mutant(
-        "give each short entry the names of the first template", "reference/commands/streams_fields",
-        "texts_of(templates[entry[0]])", "texts_of(templates[0])", "collections",
+        "give each short entry the names of the first template", "reference/commands/streams",
+        "stored(c, fields, call.all.level))",  # not in codec/, which the simulator's model shares
+        'e if (e := stored(c, fields, call.all.level))[:1] == b"*" else bytes(1) + e[1:])', "collections",
     ),
     Mutant(
         "evict a key that was written since it was chosen", "reference/commands/evict",

@@ -117,7 +117,7 @@ MISTAKES = {
         "        verdict = self._judge_write(client, bounds)\n",
         futile.test_a_full_memory_refuses_a_lock_that_is_taken),
     "one follower of five confirms the reads that it forwards": (
-        "spec/confirmation", " and own.majority.holds({me} | {peer})", " and peer != me",
+        "spec/machines/confirmation", " and own.majority.holds({me} | {peer})", " and peer != me",
         confirmed.test_a_follower_of_five_does_not_confirm_alone),
     "a withdrawn transaction is repeated with its tests": (
         "reference/replica/held", " and not (is_exec(client) and _tests(client.data))", "",
@@ -195,7 +195,7 @@ MISTAKES = {
         RESUMING, "(stream.is_long or _may", "(_may",
         long_steps.test_a_request_whose_long_step_ended_its_master_is_not_sent_again),
     "what an older master left open ends a boost": (
-        "spec/boost", "b.newest > own.reign.number", "b.newest > 0",
+        "spec/machines/boost", "b.newest > own.reign.number", "b.newest > 0",
         boost.test_what_an_older_master_left_open_ends_no_mastership),
     "a read behind a write in flight needs no lease": (
         BATCH, "hold=kind == LATE_READ_HOOK", "hold=False", lambda core: LATE_READ(core, "late acknowledgements")),
@@ -229,7 +229,7 @@ MISTAKES = {
         "reference/log/arrival", "channel and frame.type in (F.ACCEPT, F.HEARTBEAT):", "channel and frame.number:",
         tokens.test_a_prevote_gives_a_token_no_number),
     "a token ends the grants of earlier masters": (
-        "spec/acceptor", "max(a.bound, m.now + m.lease))", "m.now + m.lease)",
+        "spec/machines/acceptor", "max(a.bound, m.now + m.lease))", "m.now + m.lease)",
         tokens.test_the_token_of_one_master_leaves_the_grant_of_the_one_before),
     "a later HELLO proves a death": (
         "reference/log/paxos", "            self.peers[peer].reign = 0  # the peer may have restarted\n",

@@ -153,7 +153,7 @@ def test_what_is_planted_wrong_is_not_found(text: str, raised: str) -> None:
 
 @pytest.mark.parametrize("mutant, said", [
     (Mutant("gone", "reference/replica/state", "no such line", ""), "ValueError: state.py has 0 times"),
-    (Mutant("gone", "spec/acceptor", "no such line", ""), "ValueError: acceptor.py has 0 times"),
+    (Mutant("gone", "spec/machines/acceptor", "no such line", ""), "ValueError: acceptor.py has 0 times"),
     (Mutant("no Python", "reference/replica/held", ANSWER_READS, "        covered = (\n"), "SyntaxError: "),
     (
         Mutant("no module", "reference/replica/state", "from ...spec.limits import ", "from ...spec.no_limits import "),

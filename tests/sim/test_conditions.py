@@ -7,11 +7,11 @@ from random import Random
 import pytest
 
 from fastpaxos_live.cores import load_core
-from fastpaxos_live.reference.replica.clock import CLOCK_BOUND_MS
 from fastpaxos_live.sim.cell.plan import LEASE_PERCENTS, Plan
 from fastpaxos_live.sim.faults.process import DAY_MS, WRONG_MS
 from fastpaxos_live.sim.runs.plans import BASIC_CELLS, CELLS, NOT_IN_BASIC, PLANS, basic_plan, draw_plan
 from fastpaxos_live.sim.runs.simulation import Simulation
+from fastpaxos_live.spec.limits import CLOCK_BOUND_MS
 
 CORE = load_core("cython")
 

@@ -210,8 +210,9 @@ def test_the_moves_of_a_cluster_are_safe_and_live(name, moves):
 
 @pytest.mark.parametrize("module, right, wrong, violation", [
     ("host/cluster/plans", "view.phase == spec.PHASE_READY or ", "", "two cells serve the slot"),
-    ("spec/move", 'def abandon(c: "loading"', 'def abandon(c: "loading | ready"', "no steps lead"),
-    ("spec/move", 'Refused):\n        become("sweeping")', 'Refused):\n        become("idle")', "a write is lost"),
+    ("spec/machines/move", 'def abandon(c: "loading"', 'def abandon(c: "loading | ready"', "no steps lead"),
+    ("spec/machines/move", 'Refused):\n        become("sweeping")', 'Refused):\n        become("idle")',
+     "a write is lost"),
 ], ids=["repair ignores a ready cell", "a ready cell gives up", "no sweep"])  # fmt: skip
 def test_a_wrong_move_is_found(module, right, wrong, violation):
     with load_mutant(right, wrong, module).around():

@@ -1,6 +1,6 @@
 """The exploration of one connection: requests of every kind, batches, a second replica, and every interruption.
 
-The machines are the generated ones of spec/connection.py. Around them is a model of what a replica does for them. It
+The machines are those of spec/machines/connection.py. Around them is a model of what a replica does for them. It
 represents a reply by the number of its request. Replies must come in order, and each request must get one.
 """
 

@@ -38,10 +38,22 @@ def seconds_option(help: str, least: float, most: float = math.inf) -> Any:
 
 
 class Core(StrEnum):
-    """The implementation of the hot path that runs."""
+    """The implementation of the hot path that runs. Each of the two has two names."""
 
     CYTHON = "cython"
     PYTHON = "python"
+    COMPILED = "compiled"
+    REFERENCE = "reference"
+
+    @property
+    def language(self) -> str:
+        """Its name in the configuration."""
+        return "cython" if self in (Core.CYTHON, Core.COMPILED) else "python"
+
+    @property
+    def role(self) -> str:
+        """Its name in the results of benchmarks."""
+        return "compiled" if self.language == "cython" else "reference"
 
 
 class LogFormat(StrEnum):

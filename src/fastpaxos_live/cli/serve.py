@@ -237,9 +237,9 @@ def end_with_parent(check: bool = True) -> None:
         raise CommandFailed("the parent process has exited")
 
 
-def choose_core(asked: str | None, cell: CellConfig) -> str:
+def choose_core(asked: Core | None, cell: CellConfig) -> str:
     """Return the core: from the option, else the cell's file, else FASTPAXOS_CORE, else cython. Raises ConfigError."""
-    core = asked or cell.core or os.environ.get("FASTPAXOS_CORE") or "cython"
+    core = asked.language if asked else cell.core or os.environ.get("FASTPAXOS_CORE") or "cython"
     if core not in CORES:
         raise ConfigError(f"FASTPAXOS_CORE={core}: choose one of {', '.join(CORES)}")
-    return str(core)
+    return core

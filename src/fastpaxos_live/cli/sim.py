@@ -77,7 +77,7 @@ def sim(
     if seed is not None and seeds != SEEDS:
         raise typer.BadParameter("--seed and --seeds exclude each other", param_hint="--seed")
     wanted = _seeds(seeds) if seed is None else range(seed, seed + 1)
-    case = _case(Case(wanted[0], core.value, plan.value, seconds, mutant), only, without, settings or [])
+    case = _case(Case(wanted[0], core.language, plan.value, seconds, mutant), only, without, settings or [])
     if smaller:
         _shrink(case, as_json)
     campaign = Campaign()

@@ -101,7 +101,8 @@ def up(
         option = f" --data {shlex.quote(str(data))}" * (data != LOCAL_DATA)
         return print(escape(f"It runs in the background until `fastpaxos-live down{option}`."))
     shown = partial(
-        Supervisor, core=core, restart=not no_restart, signals=Signals(), live=sys.stdout.isatty() and not plain)
+        Supervisor, core=core and core.language, restart=not no_restart, signals=Signals(),
+        live=sys.stdout.isatty() and not plain)
     with background.registered(data):
         if not is_cluster:
             with closing(shown(configs[0], data, is_new=is_new, has_proxy=proxy)) as single:

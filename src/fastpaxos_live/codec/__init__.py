@@ -1,1 +1,1 @@
-"""Frames, operations and values as bytes, and back. The reference core and all Python code share it."""
+"""Frames, operations and values as bytes, and back. The product's Python code and the reference core share it."""

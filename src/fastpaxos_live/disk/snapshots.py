@@ -18,6 +18,7 @@ from xxhash import xxh64, xxh64_intdigest
 
 from ..codec.chunks import entries_of, entry_encode, records_of, state_decode, state_encode
 from ..codec.frames import members_are_sound, value_level
+from ..codec.pieces import packed_records
 from ..codec.times import LAG_KEY, OFFSET_KEY, offset_decode, shifted, shifted_chunk
 from ..spec.formats import (
     CHUNK_BYTES,
@@ -557,14 +558,7 @@ def living_in(
 
 
 def _members(value: bytes, raw: list[tuple[int, bytes, bytes]]) -> Members:
-    # A replica with the compiled core needs no reference, and would start more slowly with it.
-    from ..reference.store.collection import Collection as Packed
-    from ..reference.store.collection import is_large, is_sound
-    from ..reference.store.pieces import raw_records
-
-    if not is_sound(value):
-        raise ValueError("a collection is malformed")
-    raw = raw if is_large(value) else list(raw_records(Packed.from_value(value)))
+    raw = packed_records(value) or raw
     return Members(value[0], *([(key, data) for tree, key, data in raw if tree == wanted] for wanted in (0, 1)))
 
 

@@ -1,4 +1,4 @@
-"""Keeps in `meta.json` what a majority needs after a crash of this machine (spec/crash.py).
+"""Keeps in `meta.json` what a majority needs after a crash of this machine (spec/machines/crash.py).
 
 That is the mark of a crash, until the replica has caught up, and the peers that were absent before it: these have
 acknowledged nothing that this disk may have dropped, so nobody waits for them. A peer that only a follower

@@ -245,7 +245,7 @@ class _Judge:
             yield from self._crash_wait(able)
 
     def _crash_wait(self, able: Collection[int]) -> Iterator[Cause]:
-        # A majority is there, so what holds up the election is the rule of spec/crash.py.
+        # A majority is there, so what holds up the election is the rule of spec/machines/crash.py.
         crashed = [self.facts[id] for id in able if id in self.facts and self.facts[id].partners]
         rebuilding = [id for id, facts in self.facts.items() if facts.is_rebuilding]
         named = [id for id in self.meant if any(id in facts.partners for facts in crashed)]

@@ -230,7 +230,7 @@ class LogInterface(Protocol):
         """Tell the replica whether the driver syncs only the groups that ask for it; at first it syncs each."""
 
     def note_crash(self, partners: Iterable[int], wait_us: int) -> None:
-        """Tell a replica that has just started that its machine has crashed; see spec/crash.py."""
+        """Tell a replica that has just started that its machine has crashed; see spec/machines/crash.py."""
 
     def has_crashed(self) -> bool:
         """Return whether it may still lack an entry or a promise that it had before `note_crash`."""

@@ -20,7 +20,7 @@ from ..spec import CONNECTION, MOVE, compiled_with
 from .spec_mutant import SpecMutant, changed_source
 
 PACKAGE = Path(__file__).parents[1]
-SPEC = "spec/"
+SPEC = "spec/machines/"
 REFERENCE = "reference/"
 AROUND_BOTH = ("host/", "disk/", "peers/", "service/", "config/", "proxy/", "generated/move")
 _numbers = count(1)
@@ -31,7 +31,7 @@ class Mutant:
     """A change at one place in one file of `reference/`, of a specification, or of the code around the core."""
 
     name: str
-    module: str  # a file of the package without .py, such as "reference/log/wire" or "spec/acceptor"
+    module: str  # a file of the package without .py, such as "reference/log/wire" or "spec/machines/acceptor"
     old: str
     new: str
     plan: str = "swarm"  # one of PLANS: the runs that find it soon

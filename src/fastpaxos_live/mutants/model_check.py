@@ -11,7 +11,7 @@ from ..smc.lint import lint
 from ..spec import compiled_with
 from . import score
 from .bugs import AROUND, RAISES
-from .core_mutant import Mutant
+from .core_mutant import SPEC, Mutant
 from .scopes import MUTANTS, OF_CONNECTION, Known
 
 KNOWN = MUTANTS + OF_CONNECTION
@@ -55,7 +55,7 @@ def catch(number: int) -> Caught:
             found = Caught(known.mutant.name, "static check", text, 0.0)
     if found is None:
         m = known.mutant
-        found = _simulated(Mutant(m.name, f"spec/{m.file}", m.old, m.new, raises=RAISES.get(m.name, "")))
+        found = _simulated(Mutant(m.name, SPEC + m.file, m.old, m.new, raises=RAISES.get(m.name, "")))
     found.seconds = round(monotonic() - begun, 2)
     return found
 

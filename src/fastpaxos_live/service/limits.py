@@ -9,7 +9,7 @@ from ..interfaces import ReplicaDriver
 from .settings import BUFFERS, Settings
 
 CLIENTS_BYTES_MIN = 128 << 10  # as in Redis, a lower `maxmemory-clients` counts as this
-# The core's names for the settings of encodings (reference/commands/encodings.py).
+# The core's names for the settings of encodings (core/commands/encodings.pyx).
 ENCODING_FIELDS = {
     "hash-max-listpack-entries": "hash_entries",
     "hash-max-listpack-value": "hash_bytes",

@@ -54,7 +54,8 @@ class Table:
 
     def _fields(self, node: ast.ClassDef) -> list[Field]:
         texts, at, fields = dict(_texts(node.body)), 0, []
-        for name, code in self.values[node.name].__annotations__.items():
+        for name, kind in self.values[node.name].__annotations__.items():
+            [code] = kind.__metadata__
             if name not in texts:
                 raise ValueError(f"{self.file.name}: nothing is said of {node.name}.{name}")
             fields.append(Field(name, code, at, texts[name]))

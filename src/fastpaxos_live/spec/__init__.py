@@ -14,9 +14,9 @@ TABLES = [
         "collections", "eviction", "cluster",
     )
 ]
-SPECS = [Path(__file__).parent / f"{name}.py" for name in MACHINES]
-MOVE = [Path(__file__).parent / "move.py"]
-CONNECTION = [Path(__file__).parent / f"{name}.py" for name in ("replies", "connection")]
+SPECS = [Path(__file__).parent / f"machines/{name}.py" for name in MACHINES]
+MOVE = [Path(__file__).parent / "machines/move.py"]
+CONNECTION = [Path(__file__).parent / f"machines/{name}.py" for name in ("replies", "connection")]
 
 
 def compiled_with(name: str) -> list[Path]:

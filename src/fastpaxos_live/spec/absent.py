@@ -7,7 +7,7 @@ REFUSED = {
     "modules": "BF. CF. CMS. FT. JSON. TDIGEST. TOPK. TS.",
     "idempotent producers": "XCFGSET XIDMPRECORD",
 }
-"""By what a cell lacks: the commands whose error says so. A name with a point at its end is the beginning of several."""
+"""By what a cell lacks: the commands whose error says so. A name that ends with a point is the beginning of several."""
 
 _OTHERS = {
     "": "clusterscan commandlog hotkeys migrate pfselftest psync replicaof restore-asking slaveof trimslots",

@@ -7,7 +7,7 @@ latest last: each is the log time (u64) up to which another cell had some slots,
 The master's host makes the steps, one after the other. A step is an OP_CLUSTER whose item has a StepRecord as its key.
 """
 
-u32, u64 = "I", "Q"
+from .formats import u32, u64
 
 SLOTS_OF_CLUSTER = 16384
 CELLS_MAX = 32

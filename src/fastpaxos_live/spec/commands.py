@@ -146,7 +146,7 @@ GROUPS["generic"] = [
         tips=SUM),
     Command(
         "dump", "key", "readonly", "2.6.0", "Returns a value as RESTORE takes it, here and in Redis.",
-        Core("keys", OP_DUMP), "O(V)", key_flags="RO access", tips=VARYING),
+        Core("keys", OP_DUMP), "O(V)", key_flags="RO access", tips=RANDOM),
     Command(
         "exists", "key...", READ, "1.0.0", "Counts how many of the keys exist.", Core("keys", OP_EXISTS), "O(A)",
         key_flags="RO", tips=SUM),
@@ -170,16 +170,16 @@ GROUPS["generic"] = [
         "object", "2.2.3", "Describes how Redis would store a value.",
         Command(
             "encoding", "key", "readonly", "2.2.3", "Returns the encoding that the value has in Redis.",
-            Core("object"), key_flags="RO", tips=VARYING),
+            Core("object"), key_flags="RO", tips=RANDOM),
         Command(
             "freq", "key", "readonly", "4.0.0", "Returns how often the key is used, under an `-lfu` policy.",
-            Core("object"), key_flags="RO", tips=VARYING),
+            Core("object"), key_flags="RO", tips=RANDOM),
         Command(
             "idletime", "key", "readonly", "2.2.3", "Returns the seconds since its last use, under an `-lru` policy.",
-            Core("object"), key_flags="RO", tips=VARYING),
+            Core("object"), key_flags="RO", tips=RANDOM),
         Command(
             "refcount", "key", "readonly", "2.2.3", "Returns 1, or for a small number what Redis returns.",
-            Core("object"), key_flags="RO", tips=VARYING),
+            Core("object"), key_flags="RO", tips=RANDOM),
         acl="", core=Core("object"), help_since="6.2.0", complexity="O(1)"),
     Command(
         "persist", "key", DELETE, "2.2.0", "Removes the time to live of a key.", Core("keys", OP_PERSIST), "O(1)",
@@ -197,10 +197,10 @@ GROUPS["generic"] = [
         Core("keys", OP_TTL, FLAG_ABSOLUTE, 1), "O(1)", key_flags="RO access"),
     Command(
         "pttl", "key", READ, "2.6.0", "Returns the time to live in milliseconds.", Core("keys", OP_TTL, 0, 1), "O(1)",
-        key_flags="RO access", tips=VARYING),
+        key_flags="RO access", tips=RANDOM),
     Command(
         "randomkey", "", "readonly", "1.0.0", "Returns a random key.", Core("keys", OP_RANDOMKEY), "O(1)",
-        tips=f"request_policy:all_shards response_policy:special {VARYING}"),
+        tips=f"request_policy:all_shards response_policy:special {RANDOM}"),
     Command(
         "rename", "key newkey:key", "write", "1.0.0", "Renames a key.", Core("keys", OP_RENAME), "O(V)",
         key_flags="RW access delete|OW update"),
@@ -214,13 +214,13 @@ GROUPS["generic"] = [
     Command(
         "scan", "cursor:integer [MATCH pattern] [COUNT count:integer] [TYPE type]", "readonly", "2.8.0",
         "Returns some keys, and a cursor for the next ones.", Core("scan", OP_SCAN), "O(count)",
-        tips=f"{VARYING} request_policy:special response_policy:special"),
+        tips=f"{RANDOM} request_policy:special response_policy:special"),
     Command(
         "touch", "key...", READ, "3.2.1", "Counts how many of the keys exist, and notes their use.",
         Core("keys", OP_EXISTS, EXISTS_USES), "O(A)", key_flags="RO", tips=SUM),
     Command(
         "ttl", "key", READ, "1.0.0", "Returns the time to live in seconds.", Core("keys", OP_TTL, 0, 1000), "O(1)",
-        key_flags="RO access", tips=VARYING),
+        key_flags="RO access", tips=RANDOM),
     Command(
         "type", "key", READ, "1.0.0", "Returns the type of a value.", Core("keys", OP_TYPE), "O(1)", key_flags="RO"),
     Command(
@@ -236,7 +236,7 @@ GROUPS["generic"] = [
         tips="request_policy:all_shards response_policy:agg_min"),
 ]
 
-BY_SHARD = f"{VARYING} request_policy:all_shards response_policy:special"
+BY_SHARD = f"{RANDOM} request_policy:all_shards response_policy:special"
 LOADS = "admin noscript no_async_loading"
 GROUPS["server"] = [
     container(
@@ -311,7 +311,7 @@ GROUPS["server"] = [
         tips="nondeterministic_output request_policy:all_shards response_policy:special"),
     Command(
         "lastsave", "", "loading stale fast", "1.0.0", "Returns when this replica took its last snapshot.",
-        acl="@admin @dangerous", tips=VARYING),
+        acl="@admin @dangerous", tips=RANDOM),
     Command("lolwut", "[VERSION version:integer]", READ, "5.0.0", "Returns the version of Redis that INFO reports."),
     container(
         "latency", "2.8.13", "Shows the latency spikes of this replica, and the times of commands.",
@@ -360,10 +360,10 @@ GROUPS["server"] = [
         "slowlog", "2.2.12", "Shows the slow requests of this replica's clients.",
         Command(
             "get", "[count:integer]", "admin loading stale", "2.2.12", "Returns the newest entries.",
-            tips=f"request_policy:all_nodes {VARYING}"),
+            tips=f"request_policy:all_nodes {RANDOM}"),
         Command(
             "len", "", "admin loading stale", "2.2.12", "Returns the number of entries.",
-            tips=f"request_policy:all_nodes response_policy:agg_sum {VARYING}"),
+            tips=f"request_policy:all_nodes response_policy:agg_sum {RANDOM}"),
         Command("reset", "", "admin loading stale", "2.2.12", "Forgets all entries.", tips=EACH_NODE),
         help_since="6.2.0"),
     Command(
@@ -391,7 +391,8 @@ GROUPS["server"] = [
     container(
         "fpl.proxy", "0.8.0", "Serves `fastpaxos-live proxy`.",
         Command(
-            "bind", "id term [WATCHED]", OF_PROXY, "0.9.0", "Ties the connection to one mastership, and marks its steps.",
+            "bind", "id term [WATCHED]", OF_PROXY, "0.9.0",
+            "Ties the connection to one mastership, and marks its steps.",
             acl="@connection"),
         Command(
             "master", "[level]", "noscript no_multi skip_slowlog", "0.8.0",
@@ -404,7 +405,8 @@ GROUPS["server"] = [
             "Ends a bound connection, and returns the replies that its last step has had.", acl="@connection"),
         Command(
             "share", "[cell [protover:integer index:integer [username password]]]", OF_PROXY, "0.9.0",
-            "Prepares a spare connection for that cell; alone, it returns the cell for which this replica can read.", acl="@connection"),
+            "Prepares a spare connection for that cell; alone, it returns the cell for which this replica can read.",
+            acl="@connection"),
         help_since="0.8.0"),
     container(
         "fpl.tunnel", "0.5.0", "Leads a tool that reaches only this port to another port of the cell.",
@@ -421,7 +423,7 @@ GROUPS["server"] = [
         "O(1)", acl="@keyspace @dangerous"),
     Command(
         "time", "", "loading stale fast", "2.6.0", "Returns the time of this replica's clock: seconds, microseconds.",
-        tips=VARYING),
+        tips=RANDOM),
 ]
 
 RUNS = "noscript stale skip_monitor no_mandatory_keys movablekeys"
@@ -470,7 +472,7 @@ GROUPS["scripting"] = [
             "Stores the libraries of a payload from DUMP.", FUNCTION, "O(V)", tips=ALL),
         Command(
             "stats", "", "noscript allow_busy", "7.0.0", "Counts libraries and functions.", FUNCTION, "O(V)",
-            tips=f"{VARYING} request_policy:all_shards response_policy:special"),
+            tips=f"{RANDOM} request_policy:all_shards response_policy:special"),
         acl="", help_since="7.0.0", core=FUNCTION),
     container(
         "script", "2.6.0", "Stores scripts in the cell.",
@@ -506,12 +508,13 @@ GROUPS["transactions"] = [
     Command(
         "fpl.changes", "cursor [MATCH pattern] [BLOCK milliseconds:integer] [COUNT count:integer]",
         "readonly blocking noscript no_multi", "0.2.0", "Returns the changes of keys after a cursor, in order.",
-        acl="@keyspace", tips=VARYING),
+        acl="@keyspace", tips=RANDOM),
     Command(
         "fpl.cursor", "", "noscript fast", "0.2.0", "Returns a cursor for FPL.CHANGES that stands for this moment.",
         Core("keys", OP_CURSOR), "O(1)", acl="@keyspace @read"),
     Command(
-        "fpl.stopchanges", "", "admin noscript", "0.2.0", "Makes the replicas keep no changes until the next FPL.CURSOR.",
+        "fpl.stopchanges", "", "admin noscript", "0.2.0",
+        "Makes the replicas keep no changes until the next FPL.CURSOR.",
         Core("keys", OP_STOPCHANGES), "O(1)", acl=""),
     Command(
         "fpl.follow", "expected position", "write admin", "0.3.0",
@@ -548,7 +551,7 @@ GROUPS["connection"] = [
         Command("getname", "", DESCRIBING, "2.6.9", "Returns the connection's name."),
         Command("getredir", "", DESCRIBING, "6.0.0", "Returns the connection that gets this one's invalidations."),
         Command("id", "", DESCRIBING, "5.0.0", "Returns the connection's number."),
-        Command("info", "", DESCRIBING, "6.2.0", "Describes this connection.", tips=VARYING),
+        Command("info", "", DESCRIBING, "6.2.0", "Describes this connection.", tips=RANDOM),
         Command(
             "kill",
             "<filter=ip:port:string|<new-format=[ID client-id:integer]|"
@@ -557,9 +560,10 @@ GROUPS["connection"] = [
             ADMIN, "2.4.0", "Closes connections of this replica, or by ID of any."),
         Command(
             "list", "[TYPE <NORMAL|MASTER|REPLICA|PUBSUB>] [ID client-id...]", ADMIN, "2.4.0",
-            "Describes the connections of this replica, and the named ones of the others.", tips=VARYING),
+            "Describes the connections of this replica, and the named ones of the others.", tips=RANDOM),
         Command("no-evict", "<enabled=ON|OFF>", ADMIN, "7.0.0", "Only sets the flag in CLIENT LIST."),
-        Command("no-touch", "<enabled=ON|OFF>", DESCRIBING, "7.2.0", "Has no effect: every access counts for eviction."),
+        Command(
+            "no-touch", "<enabled=ON|OFF>", DESCRIBING, "7.2.0", "Has no effect: every access counts for eviction."),
         Command(
             "pause", "timeout [mode=WRITE|ALL]", ADMIN, "3.0.0", "Postpones the requests that this replica gets."),
         Command(
@@ -626,21 +630,24 @@ GROUPS["pubsub"] = [
 GROUPS["cluster"] = [
     container(
         "cluster", "3.0.0", "Describes the cluster, or a single cell as a cluster of one shard.",
-        Command("info", "", "stale", "3.0.0", "Describes the state of the cluster.", tips=VARYING),
+        Command("info", "", "stale", "3.0.0", "Describes the state of the cluster.", tips=RANDOM),
         Command("keyslot", "key:string", "stale", "3.0.0", "Returns the hash slot of a key."),
         Command("myid", "", "stale", "3.0.0", "Returns the node id of this replica."),
-        Command("myshardid", "", "stale", "7.2.0", "Returns the id of this cell as a shard.", tips=VARYING),
-        Command("nodes", "", "stale", "3.0.0", "Lists the replicas as nodes.", tips=VARYING),
-        Command("shards", "", "loading stale", "7.0.0", "Returns each cell as a shard, with its nodes.", tips=VARYING),
+        Command("myshardid", "", "stale", "7.2.0", "Returns the id of this cell as a shard.", tips=RANDOM),
+        Command("nodes", "", "stale", "3.0.0", "Lists the replicas as nodes.", tips=RANDOM),
+        Command("shards", "", "loading stale", "7.0.0", "Returns each cell as a shard, with its nodes.", tips=RANDOM),
         Command(
-            "slots", "", "loading stale", "3.0.0", "Maps the slots to the master and the other replicas of their cells.",
-            tips=VARYING)),
+            "slots", "", "loading stale", "3.0.0",
+            "Maps the slots to the master and the other replicas of their cells.",
+            tips=RANDOM)),
     container(
         "fpl.cluster", "0.3.0", "Joins cells to a cluster, and moves slots between them.",
         Command(
             "call", "request", "admin noscript no_multi skip_slowlog", "0.3.0",
             "Takes a request of another cell or of `fastpaxos-live cluster`, at the master.")),
-    Command("asking", "", "fast", "3.0.0", "Has no effect: a slot moves at one moment, so there is no ASK.", acl="@connection"),
+    Command(
+        "asking", "", "fast", "3.0.0", "Has no effect: a slot moves at one moment, so there is no ASK.",
+        acl="@connection"),
     Command(
         "readonly", "", "loading stale fast", "3.0.0", "Lets any replica answer reads; writes are redirected.",
         acl="@connection"),

@@ -1,10 +1,31 @@
 """The error replies that operations share, and all refusals by limits. The compiled core has `REPLY_ERR_X` for each."""
 
-from .refusals import refusal
-from .limits import SESSION_SHORT_BYTES_MAX
-from .limits import *
-from .operations import *
+from .limits import (
+    CALL_ARGUMENTS_MAX,
+    CALL_BYTES_MAX,
+    LARGE_WORDS_MAX,
+    LCS_WORK_MAX,
+    LIBRARIES_BYTES_MAX,
+    PATTERN_BYTES_MAX,
+    REQUEST_KEYS_MAX,
+    SESSION_REPLY_BYTES_MAX,
+    SESSION_SHORT_BYTES_MAX,
+    SESSIONS_MAX,
+    USUAL_REQUEST_BYTES_MAX,
+)
+from .operations import (
+    AFFORDED_MAX,
+    BITOP_BYTES_MAX,
+    CHANGED_MAX,
+    HANDLED_BYTES_MAX,
+    PARTS_BYTES_MAX,
+    PARTS_MAX,
+    REPLY_BYTES_MAX,
+    SCRIPT_COST_MAX,
+    VISITED_MAX,
+)
 from .pushes import SUBSCRIBE_ARGUMENTS_MAX, SUBSCRIBE_BYTES_MAX
+from .refusals import refusal
 
 ERR_INTEGER = b"-ERR value is not an integer or out of range\r\n"
 ERR_WITNESS = b"-ERR this replica is a witness, and has no data: the master is "  # then its address, or "unknown"

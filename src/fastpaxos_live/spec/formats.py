@@ -5,13 +5,19 @@ build makes C code from this module (`smc/tables.py`), and the tables in docs/in
 """
 
 from struct import Struct
+from typing import Annotated
 
-u8, u16, u32, u64, i64 = "B", "H", "I", "Q", "q"
+# The types of fields, each with its format in the struct module.
+u8 = Annotated[int, "B"]
+u16 = Annotated[int, "H"]
+u32 = Annotated[int, "I"]
+u64 = Annotated[int, "Q"]
+i64 = Annotated[int, "q"]
 
 
 def packing(layout: type) -> Struct:
     """Return the Struct that packs and unpacks a layout."""
-    return Struct("<" + "".join(layout.__annotations__.values()))
+    return Struct("<" + "".join(kind.__metadata__[0] for kind in layout.__annotations__.values()))
 
 
 # --- types of frames, on channel 0 for the protocol
@@ -146,7 +152,7 @@ CHALLENGE = 20
 PROOF = 21
 """handshake: payload = a proof; sender and all other fields are 0"""
 TOKEN = 44
-"""in place of TLS and the handshake: payload = the token of a process that has died; sender and all other fields are 0"""
+"""in place of TLS and the handshake: payload = the token of a dead process; sender and all other fields are 0"""
 
 # On neither.
 PROMISED = 32
@@ -483,7 +489,7 @@ class MarkRecord:
 
 
 class ProxyRecord:
-    """Which requests of a proxy's step are in a log entry: the key of an item of the operation MARKS, from level 9 on."""
+    """Which requests of a proxy's step a log entry has: the key of an item of the operation MARKS, from level 9 on."""
 
     id: u64
     """of the connection, from FPL.PROXY BIND"""

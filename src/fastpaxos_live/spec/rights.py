@@ -9,7 +9,7 @@ of its requests gets the rights that the table has for that login at that moment
 password has two: that of the password, and that of its user's `nopass`, which any password fits. The valid one counts.
 """
 
-u32, u64 = "I", "Q"
+from .formats import u32, u64
 
 CATEGORIES = (
     "keyspace", "read", "write", "set", "sortedset", "list", "hash", "string", "bitmap", "hyperloglog", "geo", "stream",

@@ -15,9 +15,9 @@ ADMIN = "admin noscript loading stale"
 SUM = "request_policy:multi_shard response_policy:agg_sum"
 ALL = "request_policy:all_shards response_policy:all_succeeded"
 UNORDERED = "nondeterministic_output_order"
-VARYING = "nondeterministic_output"
+RANDOM = "nondeterministic_output"
 EACH_NODE = "request_policy:all_nodes response_policy:all_succeeded"
-BY_NODE = f"{VARYING} request_policy:all_nodes response_policy:special"
+BY_NODE = f"{RANDOM} request_policy:all_nodes response_policy:special"
 
 TIMES = "EX seconds|PX milliseconds|EXAT unix-time-seconds|PXAT unix-time-milliseconds"
 
@@ -58,7 +58,7 @@ class Command(NamedTuple):
     key_flags: str = ""  # how it uses its first keys; after a |, how it uses the others
     acl: str | None = None  # categories in addition to those of the flags; None: that of its group
     tips: str = ""
-    subcommands: tuple["Command", ...] = ()
+    subcommands: tuple[Command, ...] = ()
     group: str = ""
     arity: int = 0  # how many arguments, the name included; a negative one is a minimum
     keys: tuple[int, int, int] = (0, 0, 0)  # first, last and step, counted from the name; last -1 is the last argument
@@ -88,7 +88,7 @@ class Command(NamedTuple):
         """Return whether only its operation tells which arguments are keys. Those of a script are declared."""
         return "movablekeys" in self.flags.split() and self.group != "scripting"
 
-    def guarded(self) -> "Command":
+    def guarded(self) -> Command:
         """Return the command as rights see it: its `keys` are the keys or the channels that need one."""
         if self.name in CHANNELS:
             return self._replace(keys=(1, CHANNELS[self.name][0], 1))
@@ -116,7 +116,7 @@ class Command(NamedTuple):
         """Return the same as a table of users has them."""
         return sum({1 << CATEGORIES.index(name[1:]) for name in self.categories()})
 
-    def in_core(self) -> "Command":
+    def in_core(self) -> Command:
         """Return the command as far as the core answers it: for a container, like all its subcommands with `Core`."""
         return next((sub._replace(name=self.name) for sub in self.subcommands if sub.core), self)
 

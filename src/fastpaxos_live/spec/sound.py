@@ -5,7 +5,7 @@ from collections.abc import Iterable, Iterator
 from itertools import chain, takewhile
 
 from . import cluster, drops, formats, levels, limits, operations
-from .commands import COMMANDS, GROUPS, Command
+from .commands import COMMANDS, GROUPS, Command, Core
 from .formats import packing
 from .numbering import LATER, NUMBERS
 from .types import DEFINED, MODULES
@@ -106,11 +106,11 @@ def _commands() -> Iterator[str]:
     )  # fmt: skip
     for command in COMMANDS.values():
         if command.core:
-            yield from (f"commands.py: {command.name} {trouble}" for trouble in _core(command))
+            yield from (f"commands.py: {command.name} {trouble}" for trouble in _core(command, command.core))
 
 
-def _core(command: Command) -> Iterator[str]:
-    encoder, opcode, flags, arg = command.core
+def _core(command: Command, core: Core) -> Iterator[str]:
+    encoder, opcode, flags, arg = core
     if len(command.name) > NAME_BYTES_MAX:
         yield f"has a name of more than {NAME_BYTES_MAX} bytes"
     if not 0 <= flags < 256:

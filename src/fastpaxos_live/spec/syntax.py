@@ -30,7 +30,7 @@ class Argument(NamedTuple):
     token: str = ""  # the word before it
     optional: bool = False
     multiple: bool = False
-    parts: tuple["Argument", ...] = ()
+    parts: tuple[Argument, ...] = ()
 
     def least(self) -> int:
         """Return the smallest number of words that it takes."""

@@ -9,7 +9,7 @@ from typing import Any
 import pytest
 
 from fastpaxos_live._core import ForestProbe
-from fastpaxos_live.reference.store.collection import Collection, is_sound, position_of
+from fastpaxos_live.codec.collection import Collection, is_sound, position_of
 from fastpaxos_live.spec.collections import (
     PACKED_BYTES_MAX,
     TREE_EXTRA,

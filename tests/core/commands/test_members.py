@@ -8,7 +8,7 @@ import pytest
 from tests.core.store.probes import KINDS, MIB, PROBES, T
 from tests.redis_server.witness import Reader
 
-from fastpaxos_live.reference.store.collection import position_of
+from fastpaxos_live.codec.collection import position_of
 from fastpaxos_live.spec import errors
 from fastpaxos_live.spec.levels import LEVEL_MAX
 from fastpaxos_live.spec.operations import CHANGED_MAX, VISITED_MAX

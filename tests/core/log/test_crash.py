@@ -1,4 +1,4 @@
-"""After a crash of a machine, a majority with its replica needs one more (spec/crash.py, spec/majority.py)."""
+"""After a crash of a machine, a majority with its replica needs one more (the machines `crash` and `majority`)."""
 
 import pytest
 from tests.core.replica.test_confirmed_reads import NEW, OK, OLD, Behind

@@ -5,10 +5,10 @@ from tests.core.replica.test_transactions import FORWARD, agree, pipeline, talk
 from tests.kit.hand import BEAT_US, CELL_ID, LEASE_US, Cell
 
 from fastpaxos_live.codec.frames import frame_encode
-from fastpaxos_live.reference.log.disk import STALL_LEASES, STALL_US_MIN
 from fastpaxos_live.scripts.lua import payload
 from fastpaxos_live.spec.formats import ACCEPT, BUSY, PREVOTE, PREVOTE_REPLY, PROPOSE, STREAM_REPLIES
 from fastpaxos_live.spec.levels import LEVEL_MAX
+from fastpaxos_live.spec.limits import STALL_LEASES, STALL_US_MIN
 from fastpaxos_live.testing import request
 
 BUSY_US = 4 * LEASE_US  # longer than a follower, and the master itself, wait for each other

@@ -10,7 +10,10 @@ from tests.fuzz.target import Target, one_line
 from tests.kit.payloads import DUMPS, NUMBERS, TEXTS, recorded
 
 from fastpaxos_live.codec.chunks import entry_encode, piece_encode
+from fastpaxos_live.codec.collection import Collection
+from fastpaxos_live.codec.dump_items import KINDS, fill
 from fastpaxos_live.codec.glob import Glob
+from fastpaxos_live.codec.pieces import raw_records
 from fastpaxos_live.codec.rdb import packed_string
 from fastpaxos_live.codec.rdb_items import Message, Run, id_text
 from fastpaxos_live.codec.rdb_packed import listpack, of_listpack
@@ -29,9 +32,6 @@ from fastpaxos_live.ops.migrate.read import dump
 from fastpaxos_live.ops.migrate.read.rdb import Rdb
 from fastpaxos_live.ops.migrate.write.keys import writes_of
 from fastpaxos_live.ops.migrate.write.target import packed
-from fastpaxos_live.reference.commands.dump_items import KINDS, fill
-from fastpaxos_live.reference.store.collection import Collection
-from fastpaxos_live.reference.store.pieces import raw_records
 from fastpaxos_live.spec.cluster import SLOTS_OF_CLUSTER
 from fastpaxos_live.spec.formats import ENTRIES_VERSION, FORM_COLLECTION
 from fastpaxos_live.text import InputError

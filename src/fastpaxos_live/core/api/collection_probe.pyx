@@ -1,4 +1,4 @@
-# Collections without a store, for tests. CollectionProbe has the methods of reference/store/collection.py.
+# Collections without a store, for tests. CollectionProbe has the methods of codec/collection.py.
 
 cimport cython
 

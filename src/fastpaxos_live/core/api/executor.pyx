@@ -1,4 +1,4 @@
-# Executes the requests of a file for `import`, without a log or a cell. _core.pyi has the interface.
+# Requests without a log or a cell: COMMAND encodes one, and `import` executes a file's. _core.pyi has the interface.
 #
 # Each database of the file has a store of its own, since Redis may have any number of them. An operation finds its
 # store as database 0, and the target of COPY or MOVE as database 1. The log time stays 0, so the stores hide no key.
@@ -39,6 +39,32 @@ cdef size_t file_parse(RespParser *p, Text data) noexcept nogil:
 cdef inline bint file_has_absolute_deadline(const char *op) noexcept nogil:
     cdef bint is_timed = db_op_code(op) in (OP_SET, OP_SET_IF, OP_MSETEX, OP_EXPIRE, OP_GETEX)
     return is_timed and db_op_flags(op) & FLAG_ABSOLUTE
+
+
+cdef int words_parse(RespParser *p, words) except -1:
+    # Make these the arguments of a request that consists of them alone, without anything between them.
+    cdef size_t at = 0
+    resp_args_reset(p)
+    for word in words:
+        resp_args_add(p, at, len(word))
+        at += len(word)
+    return 0
+
+
+def operation_of(words) -> bytes:
+    cdef bytes data = b"".join(words)
+    cdef RespParser parser
+    cdef Buf op
+    cdef uint16_t command
+    memset(&op, 0, sizeof(op))
+    resp_init(&parser, VALUE_BYTES_MAX, len(data))
+    try:
+        words_parse(&parser, words)
+        is_operation = parser.argc and resp_encode(&parser, data, 2, 0, &op, &op, &command) <= RESP_WRITE
+        return op.data[op.start:op.end] if is_operation else b""
+    finally:
+        resp_free(&parser)
+        buf_free(&op)
 
 
 cdef class Executor:
@@ -182,15 +208,11 @@ cdef class Executor:
         return b"-ERR it is too long\r\n" if rest.size else b""
 
     def encode(self, list words not None) -> tuple:
-        cdef bytes data = b"".join(words), word
+        cdef bytes data = b"".join(words)
         cdef uint16_t command
-        cdef size_t at = 0
         if not words or len(data) + <size_t>ITEM_BYTES * len(words) > FILE_REQUEST_BYTES:
             return b"", b"-ERR it is too long\r\n"
-        resp_args_reset(&self.parser)
-        for word in words:
-            resp_args_add(&self.parser, at, len(word))
-            at += len(word)
+        words_parse(&self.parser, words)
         if self.encode_at(data, &command) > RESP_WRITE:
             return b"", self.reply()
         return self.op.data[self.op.start:self.op.end], b""

@@ -1,4 +1,4 @@
-# The fields and values of a stream's entry: an array, or a short entry with its template. The reference core's file
+# The fields and values of a stream's entry: an array, or a short entry with its template. Its twin in codec/
 # has the layout.
 
 cdef struct StreamTemplate:  # the one that was used last

@@ -1,4 +1,4 @@
-# The records of a stream. The reference core's file has the layout.
+# The records of a stream. codec/streams_records.py has the layout.
 
 cdef enum:
     STREAM_ID_BYTES = 16

@@ -1,4 +1,4 @@
-# When a master asks whether it is still master, and whom. spec/confirmation.py counts the answers.
+# When a master asks whether it is still master, and whom. spec/machines/confirmation.py counts the answers.
 
 cdef struct Asking:
     bint is_wanted     # something waits for the next round

@@ -6,10 +6,6 @@
 #  2. At most one group is being written; frames appended meanwhile collect in the open group.
 #  3. A frame appended now is durable when `durable_group` reaches disk_frontier.
 
-cdef enum:
-    STALL_US_MIN = 1000000  # a write is stalled once it has taken longer than both this and STALL_LEASES leases
-    STALL_LEASES = 4
-
 cdef struct LogDisk:
     uint64_t seed              # the seed of all checksums: the cell's id
     uint32_t replica           # the id of the replica that owns this log

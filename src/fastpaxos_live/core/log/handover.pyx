@@ -1,4 +1,4 @@
-# Prepares a hand-over, so that no request is under way when the master changes. spec/handover.py does the rest.
+# Prepares a hand-over, so that no request is under way when the master changes. The machine `handover` goes on.
 #
 # The master asks all peers to pause: they hold back new requests, and answer when all earlier ones have their replies.
 # It holds back those of its own clients, too. When all is quiet, and a voter has all entries, it resigns in favour of

@@ -1,4 +1,4 @@
-# Answers to the questions that the protocol's machines ask their host; spec/words.py documents each.
+# Answers to the questions that the protocol's machines ask their host; spec/machines/words.py documents each.
 
 cdef uint64_t paxos_random(Log *log, uint64_t below) noexcept nogil:
     # SplitMix64, the source of all randomness of a replica.

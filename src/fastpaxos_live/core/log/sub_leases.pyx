@@ -1,4 +1,4 @@
-# Sub-leases: the parts that are no decisions of spec/lessor.py and spec/holder.py.
+# Sub-leases: the parts that are no decisions of spec/machines/lessor.py and spec/machines/holder.py.
 #
 # A sub-lease comes with a horizon: a time that the master's clock does not pass before the sub-lease ends. A key that
 # expires later is alive for the holder's reads.

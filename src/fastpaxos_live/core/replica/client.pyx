@@ -170,7 +170,7 @@ cdef struct Client:         # a connection to this replica, or one that a peer f
     uint32_t peer           # that replica if it is another one, else 0
     int resp                # version of its replies
     uint32_t database       # of its requests
-    # The states of its machines (spec/connection.py, spec/replies.py).
+    # The states of its machines (spec/machines/connection.py, spec/machines/replies.py).
     uint8_t connection
     uint8_t sending         # of its output: may replies leave?
     uint8_t receiving       # of its input: may more come?

@@ -1,9 +1,6 @@
 # The master's clock. It starts from the clocks of the replicas that promised, and advances with boot time. See "Time"
 # in docs/internals/protocol.md.
 
-cdef enum:
-    CLOCK_BOUND_MS = 1000
-
 cdef struct MasterClock:
     uint64_t base_ms     # the clock's reading at `base_us`; 0: it has not begun
     uint64_t base_us     # a time since boot, at whose rate the clock advances

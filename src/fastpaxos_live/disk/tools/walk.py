@@ -5,6 +5,7 @@ from itertools import islice
 from typing import NamedTuple
 
 from ...codec.chunks import StoredEntry, entries_of, records_of
+from ...codec.pieces import packed_records
 from ...codec.times import shifted, shifted_chunk
 from ...spec.formats import CHUNK_BYTES, FORM_COLLECTION, SECTION_ENTRIES
 from ..files import Readable
@@ -45,9 +46,6 @@ def time_of(file: Readable) -> int:
 
 def walk(file: Readable, *, only_large: bool = False) -> Iterator[Stored]:
     """Yield all that has not expired at its time, with wall times. Raises BadSnapshot, ValueError, OSError."""
-    from ...reference.store.collection import Collection, is_large, is_sound  # late, as in `snapshots`
-    from ...reference.store.pieces import raw_records
-
     cell_id, offset_ms = cell_of(file), offset_in(file)
     handle, pieces = handle_in(file, cell_id), _Pieces(file, cell_id, offset_ms)
     for number, chunk in enumerate(read_chunks(file, cell_id, handle, OF_DATABASES), 1):  # the first has the members
@@ -60,9 +58,7 @@ def walk(file: Readable, *, only_large: bool = False) -> Iterator[Stored]:
             if only_large and not pieces.places:
                 continue
             if entry.form == FORM_COLLECTION:
-                if not is_sound(entry.value):
-                    raise ValueError("a collection is malformed")
-                records = pieces if is_large(entry.value) else list(raw_records(Collection.from_value(entry.value)))
+                records = packed_records(entry.value) or pieces
             if pieces.places:
                 pieces = _Pieces(file, cell_id, offset_ms)
             if not 0 < entry.deadline <= handle.time_ms + offset_ms:

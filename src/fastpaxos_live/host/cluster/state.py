@@ -1,4 +1,4 @@
-"""What a cell's log says about its cluster, and how each step changes that. `spec/move.py` allows the steps.
+"""What a cell's log says about its cluster, and how each step changes that. `spec/machines/move.py` allows the steps.
 
 All of it is immutable and pure, so the model check explores these very functions.
 """

@@ -11,6 +11,8 @@ from enum import StrEnum
 from itertools import repeat
 from typing import Any
 
+from ...codec.dump_items import NAMES, items_in
+from ...codec.fields import deadlines_in
 from ...codec.rdb_items import HASH, STREAM, TYPES, Item
 from ...disk.snapshots import Entry
 from ...disk.tools.dumps._dumps import Batch, requests_for, to_json, to_resp
@@ -43,9 +45,6 @@ def found_of(entry: Entry | Compound, time_ms: int = 0) -> Entry | Compound:
     """Return a key of a snapshot: a collection as its items, without the fields that have expired at that time."""
     if isinstance(entry, Compound) or entry.collection is None:
         return entry
-    from ...reference.commands.dump_items import NAMES, items_in  # this takes long, and strings don't need it
-    from ...reference.store.fields import deadlines_in
-
     type, items, deadline = NAMES[entry.collection.type], items_in(*entry.collection), entry.deadline
     if type == STREAM:
         items = stream_items([entry.collection.records], entry.collection.extra, compound.PIECE_BYTES)

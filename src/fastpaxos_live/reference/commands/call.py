@@ -10,6 +10,7 @@ from typing import NamedTuple
 from xxhash import xxh64_intdigest
 
 from ...codec.check import Checks
+from ...codec.collection import Collection
 from ...codec.integer import INTEGER_MAX, parse_integer
 from ...codec.ops import DEADLINE_MAX, Operation
 from ...codec.reply import bulk, null
@@ -59,7 +60,6 @@ from ...spec.operations import (
 )
 from ...spec.types.sorted_sets import OP_ZREMRANGE
 from ...spec.types.streams import OP_XGROUP_DELCONSUMER
-from ..store.collection import Collection
 from ..store.databases import Databases
 from ..store.entry import Entry
 from ..store.store import Store

@@ -6,13 +6,13 @@ A key is opened once for each operation, however often that names it. Every chan
 from collections.abc import Callable
 from typing import cast
 
+from ...codec import fields as timed_fields
+from ...codec.collection import Collection
 from ...codec.ops import op_database, op_decode
 from ...spec.collections import TYPE_HASH, TYPE_STREAM
 from ...spec.errors import ERR_WRONGTYPE
 from ...spec.events import EVENT_HEXPIRED
 from ...spec.operations import READS
-from ..store import fields as timed_fields
-from ..store.collection import Collection
 from ..store.databases import Databases
 from ..store.entry import WrongType, type_of
 from ..store.store import Store

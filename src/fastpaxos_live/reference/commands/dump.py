@@ -2,6 +2,18 @@
 
 from contextlib import suppress
 
+from ...codec import fields
+from ...codec.dump_items import (
+    KINDS,
+    NAMES,
+    fields_of_words,
+    fill,
+    items_of,
+    items_of_words,
+    shifted_item,
+    words_of,
+    words_of_field,
+)
 from ...codec.integer import parse_integer
 from ...codec.ops import Operation
 from ...codec.rdb import RDB_END_BYTES, RDB_STRING, RDB_VALKEY, pack, unpack, version_of
@@ -36,20 +48,8 @@ from ...spec.types.dump import (
     RESTORE_TYPE_AT,
     RESTORE_TYPE_MASK,
 )
-from ..store import fields
 from .call import Call
 from .collections import new_collection, store, visible
-from .dump_items import (
-    KINDS,
-    NAMES,
-    fields_of_words,
-    fill,
-    items_of,
-    items_of_words,
-    shifted_item,
-    words_of,
-    words_of_field,
-)
 from .options import Options
 from .request import Encoded, Refused, Request, option_of
 from .streams_args import afforded_bytes

@@ -9,10 +9,10 @@ keeps the encoding, the copy of a small number counts as shared, and numbers in 
 
 from dataclasses import dataclass
 
+from ...codec import fields
+from ...codec.collection import Collection
 from ...codec.integer import parse_integer
 from ...spec.collections import LAYOUT_PACKED, TYPE_HASH, TYPE_LIST, TYPE_SET, TYPE_STREAM
-from ..store import fields
-from ..store.collection import Collection
 
 INSPECTED_MAX = 4096  # members: a collection with more has the large encoding, whatever the settings are
 

@@ -1,5 +1,7 @@
 """Commands on the deadlines of a hash's fields, and HGETDEL. All of them name their fields after the word FIELDS."""
 
+from ...codec import fields as timed_fields
+from ...codec.collection import Collection
 from ...codec.integer import parse_integer
 from ...codec.reply import array, bulk, integer
 from ...spec.collections import FIELD_DEADLINE_MAX, TYPE_HASH
@@ -8,8 +10,6 @@ from ...spec.events import EVENT_HDEL, EVENT_HEXPIRE, EVENT_HPERSIST, EVENT_HSET
 from ...spec.levels import LEVEL_VALKEY
 from ...spec.operations import FLAG_GT, FLAG_KEEP, FLAG_LT, FLAG_NX, FLAG_XX
 from ...spec.types import hashes as spec
-from ..store import fields as timed_fields
-from ..store.collection import Collection
 from .call import Call
 from .collections import collection, commit, remove_hidden, report
 from .options import Options

@@ -1,5 +1,7 @@
 """Commands on hashes. hashes_sets.py has those that they share with sets."""
 
+from ...codec import fields as timed_fields
+from ...codec.collection import Collection
 from ...codec.integer import INTEGER_MAX, INTEGER_MIN, parse_integer
 from ...codec.ops import Operation
 from ...codec.real import INFINITE, REAL_BYTES_MAX, add_reals, format_real, parse_real
@@ -16,8 +18,6 @@ from ...spec.types.hashes import (
     ERR_HSET_ARITY,
     HSET_OK,
 )
-from ..store import fields as timed_fields
-from ..store.collection import Collection
 from ..store.store import Store
 from .call import Call
 from .collections import collection, commit, remove_hidden

@@ -3,6 +3,8 @@
 from collections.abc import Iterator
 from typing import NamedTuple
 
+from ...codec import fields
+from ...codec.collection import Collection, Record
 from ...codec.glob import Glob, PatternTooLong, pattern_work
 from ...codec.integer import INTEGER_MAX, INTEGER_MIN, parse_integer
 from ...codec.reply import array, bulk, integer, pairs, set_head
@@ -24,8 +26,6 @@ from ...spec.types.hashes import (
     SHOWS_MEMBERS,
     SHOWS_VALUES,
 )
-from ..store import fields
-from ..store.collection import Collection, Record
 from .call import Call
 from .collections import collection, commit, remove_hidden, visible
 from .options import Options

@@ -3,6 +3,7 @@
 from itertools import islice
 from typing import NamedTuple
 
+from ...codec.collection import Collection
 from ...codec.integer import INTEGER_MAX, parse_integer
 from ...codec.reply import OK, array, bulk, integer, null_array
 from ...spec import events
@@ -10,7 +11,6 @@ from ...spec.collections import TYPE_LIST
 from ...spec.errors import ERR_COUNT, ERR_NO_KEY, ERR_NUMKEYS, ERR_POSITIVE, ERR_SYNTAX
 from ...spec.operations import CHANGED_MAX, FLAG_BLOCKS, HANDLED_VISIT, VISITED_MAX
 from ...spec.types import lists as spec
-from ..store.collection import Collection
 from .blocking import is_woken, nothing
 from .call import Call
 from .collections import collection, commit, report, type_at

@@ -1,5 +1,6 @@
 """Commands on sets. hashes_sets.py has those that they share with hashes."""
 
+from ...codec.collection import Collection
 from ...codec.integer import INTEGER_MAX, parse_integer
 from ...codec.reply import array, bulk, integer, set_head
 from ...spec.collections import TYPE_NONE, TYPE_SET
@@ -16,7 +17,6 @@ from ...spec.levels import LEVEL_UNIONS
 from ...spec.operations import CHANGED_MAX, HANDLED_VISIT, LOOKUP_VISITS, REPLY_BYTES_MAX, UNION_APART_MIN, VISITED_MAX
 from ...spec.types.hashes import SHOWS_MEMBERS
 from ...spec.types.sets import ERR_SETS_LIMIT, ERR_SETS_NUMKEYS, OP_SINTERCARD, SETS_DIFF, SETS_INTER, SETS_UNION
-from ..store.collection import Collection
 from .call import Call
 from .collections import collection, commit, new_collection, store, type_at
 from .hashes_sets import all_members

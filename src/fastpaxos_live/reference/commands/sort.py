@@ -3,6 +3,7 @@
 from dataclasses import dataclass, field
 from typing import Any, NamedTuple
 
+from ...codec.collection import Collection
 from ...codec.ops import Operation
 from ...codec.reply import array, bulk, integer
 from ...codec.score import parse_score
@@ -11,7 +12,6 @@ from ...spec.errors import ADVICE_CLIENT, ERR_SYNTAX
 from ...spec.events import EVENT_SORTSTORE
 from ...spec.operations import READS
 from ...spec.types import sort as spec
-from ..store.collection import Collection
 from ..store.store import Store
 from .call import Call, Handled
 from .collections import collection, field_named, new_collection, store, string_named, type_at

@@ -3,6 +3,7 @@
 import math
 from collections.abc import Sequence
 
+from ...codec.collection import Collection, Record
 from ...codec.reply import array, bulk, integer, null_array
 from ...codec.score import parse_score, score
 from ...spec.collections import TYPE_NONE, TYPE_ZSET
@@ -24,7 +25,6 @@ from ...spec.types.sorted_sets import (
     ZRANGE_SHORT,
     ZSET_REVERSE,
 )
-from ..store.collection import Collection, Record
 from .call import Call
 from .collections import collection, commit, store, type_at
 from .request import Refused, option_of

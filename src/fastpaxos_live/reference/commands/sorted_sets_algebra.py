@@ -5,6 +5,7 @@ import operator
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass
 
+from ...codec.collection import Collection
 from ...codec.integer import INTEGER_MAX
 from ...codec.reply import integer
 from ...spec.collections import TYPE_SET, TYPE_ZSET
@@ -21,7 +22,6 @@ from ...spec.types.sorted_sets import (
     ZSET_DIFF,
     ZSET_INTER,
 )
-from ..store.collection import Collection
 from .call import Call
 from .collections import collection, new_collection, type_at
 from .options import Options

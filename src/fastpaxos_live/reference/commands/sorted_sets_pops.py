@@ -1,5 +1,6 @@
 """Sorted sets: taking the lowest or highest members."""
 
+from ...codec.collection import Collection, Record
 from ...codec.integer import parse_integer
 from ...codec.reply import array, bulk, null_array
 from ...codec.score import score
@@ -8,7 +9,6 @@ from ...spec.errors import ERR_COUNT, ERR_NUMKEYS, ERR_POSITIVE, ERR_SYNTAX
 from ...spec.events import EVENT_ZPOPMAX, EVENT_ZPOPMIN
 from ...spec.properties import FLAG_BLOCKS
 from ...spec.types.sorted_sets import OP_BZMPOP, ZSET_COUNTED, ZSET_REVERSE
-from ..store.collection import Collection, Record
 from .blocking import is_woken, nothing
 from .call import Call
 from .collections import collection, commit, type_at

@@ -3,6 +3,7 @@
 from bisect import bisect_left, bisect_right
 from dataclasses import dataclass
 
+from ...codec.collection import Collection
 from ...codec.integer import INTEGER_MAX
 from ...codec.reply import integer
 from ...codec.score import parse_bound
@@ -23,7 +24,6 @@ from ...spec.types.sorted_sets import (
     ZSET_BY_SCORE,
     ZSET_REVERSE,
 )
-from ..store.collection import Collection
 from .call import Call
 from .collections import collection, commit, new_collection
 from .options import Options

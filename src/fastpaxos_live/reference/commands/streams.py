@@ -2,21 +2,10 @@
 
 from dataclasses import dataclass
 
+from ...codec.collection import Collection
 from ...codec.reply import OK, array, integer, null_array
-from ...spec.collections import TREE_MAIN, TYPE_STREAM
-from ...spec.errors import ERR_SYNTAX
-from ...spec.events import EVENT_XADD, EVENT_XDEL, EVENT_XSETID, EVENT_XTRIM
-from ...spec.operations import CHANGED_MAX
-from ...spec.types import streams as spec
-from ..store.collection import Collection
-from .call import Call
-from .collections import collection, commit, report
-from .encodings import LIMITS
-from .options import Options
-from .request import Encoded, Refused, Request, option_of
-from .streams_args import afforded_bytes, edge_id, entry_replies, id_reply, limited, one_more, parse_id, strict_id
-from .streams_fields import stored
-from .streams_records import (
+from ...codec.streams_fields import stored
+from ...codec.streams_records import (
     ID_MAX,
     SEQUENCES,
     Head,
@@ -29,6 +18,17 @@ from .streams_records import (
     put_entry,
     put_head,
 )
+from ...spec.collections import TREE_MAIN, TYPE_STREAM
+from ...spec.errors import ERR_SYNTAX
+from ...spec.events import EVENT_XADD, EVENT_XDEL, EVENT_XSETID, EVENT_XTRIM
+from ...spec.operations import CHANGED_MAX
+from ...spec.types import streams as spec
+from .call import Call
+from .collections import collection, commit, report
+from .encodings import LIMITS
+from .options import Options
+from .request import Encoded, Refused, Request, option_of
+from .streams_args import afforded_bytes, edge_id, entry_replies, id_reply, limited, one_more, parse_id, strict_id
 from .streams_refs import REFS, all_groups, release
 
 

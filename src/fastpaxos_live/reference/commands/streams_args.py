@@ -2,14 +2,14 @@
 
 import re
 
+from ...codec.collection import Collection
 from ...codec.integer import INTEGER_MAX
 from ...codec.reply import SHOWN_BYTES_MAX, array, bulk
+from ...codec.streams_fields import templates_of
+from ...codec.streams_records import ID_BYTES, ID_MAX, SEQUENCES, entries_at
 from ...spec.operations import REPLY_BYTES_MAX, VISITED_MAX
 from ...spec.types.streams import ERR_STREAM_END, ERR_STREAM_ID, ERR_STREAM_START, STREAM_ID_BYTES_MAX
-from ..store.collection import Collection
 from .request import Refused
-from .streams_fields import templates_of
-from .streams_records import ID_BYTES, ID_MAX, SEQUENCES, entries_at
 
 _ID = re.compile(rb"\s*\+?(\d+)(?:-\s*\+?(\d+))?")  # Redis reads the numbers with strtoull
 

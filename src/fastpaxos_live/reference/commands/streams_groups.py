@@ -2,8 +2,11 @@
 
 from dataclasses import dataclass
 
+from ...codec import streams_records as records
+from ...codec.collection import Collection
 from ...codec.integer import INTEGER_MAX, parse_integer
 from ...codec.reply import OK, array, integer
+from ...codec.streams_records import Consumer, Group, Pending
 from ...spec import events
 from ...spec.collections import TYPE_STREAM
 from ...spec.errors import ERR_SYNTAX
@@ -11,8 +14,6 @@ from ...spec.levels import LEVEL_ENTRIES_READ, LEVEL_PAGES, LEVEL_RELEASED, LEVE
 from ...spec.limits import TIME_MS_MAX
 from ...spec.operations import REPLY_BYTES_MAX
 from ...spec.types import streams as spec
-from ..store.collection import Collection
-from . import streams_records as records
 from .call import Call
 from .collections import collection, commit
 from .follow import is_replica
@@ -28,7 +29,6 @@ from .streams_args import (
     parse_id,
     strict_id,
 )
-from .streams_records import Consumer, Group, Pending
 
 _XGROUP = {  # the opcode and the arity
     b"CREATE": (spec.OP_XGROUP_CREATE, -5), b"SETID": (spec.OP_XGROUP_SETID, -5),

@@ -3,15 +3,15 @@
 No index has them in the order of their times, since every delivery would pay for it. So the search is bounded.
 """
 
+from ...codec import streams_records as records
+from ...codec.collection import Collection
 from ...codec.integer import INTEGER_MAX
 from ...codec.reply import array, integer
+from ...codec.streams_records import Consumer, Pending
 from ...spec.types import streams as spec
-from ..store.collection import Collection
-from . import streams_records as records
 from .call import Call
 from .streams_args import id_reply, one_more
 from .streams_groups import is_idle
-from .streams_records import Consumer, Pending
 
 CLAIM_BYTES = 2 * spec.STREAM_FRAMING_BYTES  # in a reply, beyond the fields: it has two numbers more
 

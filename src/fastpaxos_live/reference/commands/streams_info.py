@@ -2,21 +2,21 @@
 
 from typing import NamedTuple
 
+from ...codec import streams_records as records
+from ...codec.collection import Collection
 from ...codec.reply import array, bulk, integer, null_array, pairs
+from ...codec.streams_records import Group
 from ...spec.collections import TREE_EXTRA, TYPE_STREAM
 from ...spec.errors import ERR_SYNTAX
 from ...spec.levels import LEVEL_XNACK
 from ...spec.operations import VISITED_MAX
 from ...spec.types import streams as spec
-from ..store.collection import Collection
-from . import streams_records as records
 from .call import Call
 from .collections import collection
 from .request import Encoded, Refused, Request
 from .streams_args import afforded_bytes, edge_id, entry_replies, id_reply, limited, naming
 from .streams_groups import is_claimable, named_group, subcommand, subcommand_group, visible_consumer, visible_consumers
 from .streams_lag import Extent, extent_of
-from .streams_records import Group
 
 _ROW = spec.STREAM_ROW_VISITS
 _XINFO = {  # the opcode and the arity

@@ -2,9 +2,9 @@
 
 from typing import NamedTuple
 
-from ..store.collection import Collection
+from ...codec.collection import Collection
+from ...codec.streams_records import Group, Head, head_of, id_at
 from .streams_args import one_more
-from .streams_records import Group, Head, head_of, id_at
 
 
 class Extent(NamedTuple):

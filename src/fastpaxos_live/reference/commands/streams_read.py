@@ -2,8 +2,11 @@
 
 from typing import NamedTuple
 
+from ...codec import streams_records as records
+from ...codec.collection import Collection
 from ...codec.integer import INTEGER_MAX, parse_integer
 from ...codec.reply import array, bulk, integer, null_array, pairs
+from ...codec.streams_records import ID_MAX, Consumer, Group, Pending
 from ...spec.collections import TYPE_STREAM
 from ...spec.errors import ERR_SYNTAX
 from ...spec.events import EVENT_XGROUP_CREATECONSUMER, EVENT_XREADGROUP
@@ -11,8 +14,6 @@ from ...spec.levels import LEVEL_BACKLOGS, LEVEL_PAGES, LEVEL_REDIS_7_4
 from ...spec.operations import CHANGED_MAX, FLAG_BLOCKS, REPLY_BYTES_MAX, VISITED_MAX
 from ...spec.types import streams as spec
 from ...spec.types.blocking import TRY_FIRST
-from ..store.collection import Collection
-from . import streams_records as records
 from .blocking import is_woken, nothing
 from .call import Call
 from .collections import collection, commit, type_at
@@ -33,7 +34,6 @@ from .streams_args import (
 from .streams_groups import attend, visible_consumer
 from .streams_idle import find_idle, reclaim, searched
 from .streams_lag import extent_of
-from .streams_records import ID_MAX, Consumer, Group, Pending
 
 
 class _Options(NamedTuple):

@@ -4,22 +4,22 @@ A group refers to an entry that it has yet to deliver, or has pending. No index 
 each entry costs a look-up in each group.
 """
 
+from ...codec import streams_records as records
+from ...codec.collection import Collection
 from ...codec.integer import INTEGER_MAX
 from ...codec.reply import array, integer
+from ...codec.streams_records import Consumer, Group, Pending
 from ...spec.collections import TREE_MAIN, TYPE_STREAM
 from ...spec.errors import ERR_SYNTAX
 from ...spec.events import EVENT_XACK, EVENT_XCLAIM, EVENT_XDEL
 from ...spec.levels import LEVEL_RELEASED
 from ...spec.types import streams as spec
-from ..store.collection import Collection
-from . import streams_records as records
 from .call import Call
 from .collections import collection, commit
 from .options import Options
 from .request import Refused, option_of
 from .streams_args import naming, strict_id
 from .streams_groups import named_group
-from .streams_records import Consumer, Group, Pending
 
 REFS = {b"KEEPREF": spec.REFS_KEEP, b"DELREF": spec.REFS_DELETE, b"ACKED": spec.REFS_ACKED}
 _MISSING, _DELETED, _REFERENCED = -1, 1, 2  # the replies for an ID
@@ -102,7 +102,7 @@ def visits_xdelex(call: Call) -> int:
     return len(call.words) * (1 + len(records.groups(collection(call, 0, TYPE_STREAM))))
 
 
-# --- XNACK. A released entry belongs to the inner consumer (streams_records.py), and was delivered at the time 0.
+# --- XNACK. A released entry belongs to the inner consumer (codec/streams_records.py), and was delivered at the time 0.
 def _nack_options(call: Call) -> tuple[range, int, bool]:
     # The places of the IDs, the count that the entries get or -1, and FORCE.
     if not any(call.word_is(1, mode) for mode in (b"SILENT", b"FAIL", b"FATAL")):

@@ -1,4 +1,4 @@
-"""When a master asks whether it is still master, and whom. spec/confirmation.py counts the answers.
+"""When a master asks whether it is still master, and whom. spec/machines/confirmation.py counts the answers.
 
 Questions use channel 1, so they wait for no entry. Only the quickest replicas are asked: those who made the last
 majority. All are asked once in a heartbeat period, and when an answer is late by a millisecond and three round trips. A

@@ -12,11 +12,18 @@ from dataclasses import dataclass, field
 from ...codec.frames import WriteGroup, frame_encode, group_encode
 from ...interfaces import DiskWrite
 from ...spec.formats import HEADER_BYTES, PROMISED
-from ...spec.limits import DISK_BYTES_HIGH, GROUP_ALIGN, SEAL_US, SECTOR_BYTES, SEGMENT_BYTES, SLOW_KEPT_US, SYNC_US_MAX
+from ...spec.limits import (
+    DISK_BYTES_HIGH,
+    GROUP_ALIGN,
+    SEAL_US,
+    SECTOR_BYTES,
+    SEGMENT_BYTES,
+    SLOW_KEPT_US,
+    STALL_LEASES,
+    STALL_US_MIN,
+    SYNC_US_MAX,
+)
 from .settings import LogSettings
-
-STALL_US_MIN = 1_000_000  # a write is stalled once it has taken longer than both this and STALL_LEASES leases
-STALL_LEASES = 4
 
 
 @dataclass(slots=True)

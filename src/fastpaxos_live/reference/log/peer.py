@@ -106,7 +106,7 @@ class Peer:
     """All that this replica tracks about one replica of the cell, like etcd's Progress. It has one for itself, too.
 
     Only the variables of the protocol's machines are elsewhere, since the model checker explores them: `acked` and
-    `heard` in spec/reign.py, `after` and `got` in spec/coordinator.py.
+    `heard` in spec/machines/reign.py, `after` and `got` in spec/machines/coordinator.py.
     """
 
     # Its connection.

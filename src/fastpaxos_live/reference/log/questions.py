@@ -1,4 +1,4 @@
-"""Answers to the questions that the protocol's machines ask their host; spec/words.py documents each."""
+"""Answers to the questions that the protocol's machines ask their host; spec/machines/words.py documents each."""
 
 from dataclasses import dataclass, field
 

@@ -313,7 +313,7 @@ class Client:
     stream: Stream
     queue: Queue = field(default_factory=Queue)
     step: Step | None = field(default=None, kw_only=True)  # if a proxy has bound it
-    # Its machines. spec/connection.py and spec/replies.py define their states, and the events that lead to them.
+    # Its machines. In spec/machines/, connection.py and replies.py define their states, and the events between them.
     connection: int = machine.CONNECTION_OPEN
     sending: int = machine.SENDING_FREE
     receiving: int = machine.RECEIVING_COMING

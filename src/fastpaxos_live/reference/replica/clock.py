@@ -2,9 +2,7 @@
 
 from collections.abc import Callable
 
-from ...spec.limits import CLOCK_NEAR_MS, FAR_MS, SHOWN_AHEAD_MS
-
-CLOCK_BOUND_MS = 1000  # clocks that differ by less agree
+from ...spec.limits import CLOCK_BOUND_MS, CLOCK_NEAR_MS, FAR_MS, SHOWN_AHEAD_MS
 
 
 class Clock:

@@ -11,11 +11,11 @@ from typing import NamedTuple
 
 from xxhash import xxh3_64_intdigest, xxh64_intdigest
 
+from ...codec.collection import Collection, value_memory, value_stored
 from ...spec.collections import TREE_EXTRA, TYPE_NONE, TYPE_STREAM, TYPE_STRING
 from ...spec.formats import ENTRY_BYTES, FORM_COLLECTION
 from ...spec.limits import BLOCK_HEAD, BLOCK_STEP, CHECKED_BYTES, ENTRY_FIELD, ENTRY_HEAD, ENTRY_LARGE, ENTRY_SIZE_MAX
 from ...spec.operations import EDITED_BYTES, PIECE_BYTES
-from .collection import Collection, value_memory, value_stored
 
 _ZERO_PIECE_HASH = xxh3_64_intdigest(bytes(PIECE_BYTES))
 

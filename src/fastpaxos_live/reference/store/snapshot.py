@@ -13,6 +13,7 @@ from collections.abc import Callable, Iterable, Iterator
 from typing import NamedTuple
 
 from ...codec.chunks import entry_encode, piece_encode
+from ...codec.pieces import raw_records
 from ...spec.formats import SECTION_ENTRIES, SECTION_STATE, SNAPSHOT_LAST, SNAPSHOT_MORE
 from ...spec.limits import (
     ENTRY_LARGE,
@@ -23,7 +24,6 @@ from ...spec.limits import (
     SNAPSHOT_KEPT_PART,
 )
 from .entry import Entry, entry_sum
-from .pieces import raw_records
 
 
 class Place(NamedTuple):

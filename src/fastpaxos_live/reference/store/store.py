@@ -34,7 +34,10 @@ from typing import NamedTuple
 
 from xxhash import xxh64_intdigest
 
+from ...codec import fields as timed_fields
 from ...codec.chunks import StoredEntry, entries_of
+from ...codec.collection import Collection, is_large, is_sound
+from ...codec.pieces import add_piece
 from ...spec.collections import TYPE_HASH, TYPE_STREAM
 from ...spec.events import EVENT_DEL, EVENT_EXPIRE, EVENT_EXPIRED, EVENT_HEXPIRED, EVENT_NEW, EVENT_PERSIST
 from ...spec.formats import FAULT_DEADLINE, FAULT_SUM, FAULT_VALUE, FORM_COLLECTION
@@ -50,8 +53,6 @@ from ...spec.limits import (
     SWEPT_SLOTS,
 )
 from ...spec.operations import EDITED_BYTES, FORM_SET, PIECE_BYTES, SCAN_COUNT_BITS
-from . import fields as timed_fields
-from .collection import Collection, is_large, is_sound
 from .entry import (
     Entry,
     Trees,
@@ -69,7 +70,6 @@ from .entry import (
 )
 from .expiry import Deadlines, Expiry
 from .journal import ABSENT, Journal
-from .pieces import add_piece
 from .snapshot import Part, Place, Taken, bits_reversed
 from .table import Shared, Tables
 

@@ -5,6 +5,8 @@ Only the sizes of the tables are here, since a dictionary has the entries. store
 
 from typing import NamedTuple
 
+from ...codec.collection import Collection
+from ...codec.pieces import Loading
 from ...spec.eviction import CEILING_ENTRY_BYTES_MAX
 from ...spec.formats import FAULT_VALUE
 from ...spec.limits import (
@@ -21,11 +23,9 @@ from ...spec.limits import (
     STORES_MAX,
 )
 from .cluster import Cluster
-from .collection import Collection
 from .created import Created
 from .entry import Fault
 from .feed import Feed
-from .pieces import Loading
 from .snapshot import Part, Snapshot
 
 _EMPTY_BYTES = SLOT_BYTES * SLOTS_OF_STORE_MIN  # of a store without keys

@@ -7,6 +7,7 @@ from functools import cache
 from ...codec.integer import parse_integer
 from ...codec.ops import op_decode
 from ...codec.users import demand_of
+from ...cores import load_core
 from ...spec.commands import COMMANDS, GROUP_CATEGORIES, Command
 from ...spec.rights import KEY_READ, KEY_WRITE
 from ...spec.syntax import Argument, parse
@@ -104,9 +105,8 @@ def keys_and_uses(request: Args) -> list[tuple[bytes, str]]:
 
 def operation_of(request: Sequence[bytes]) -> bytes:
     """Return the logged operation for a request, or b"" if it has none."""
-    from ...reference.commands import dispatch  # only now: it would slow down the start
-
-    return dispatch.operation_of(request)
+    operation: bytes = load_core("cython").operation_of(request)
+    return operation
 
 
 def acl(command: Command) -> list[str]:

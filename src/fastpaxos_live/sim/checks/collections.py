@@ -6,14 +6,13 @@ that happens between two commands is left to the model: expiry, transactions, sc
 
 from typing import NamedTuple
 
-from ...codec import ops
+from ...codec import fields, ops
+from ...codec.collection import Collection
+from ...codec.pieces import raw_records
 from ...interfaces import Change
 from ...reference.commands.apply import run
 from ...reference.store import entry as reference
-from ...reference.store import fields
-from ...reference.store.collection import Collection
 from ...reference.store.databases import Databases
-from ...reference.store.pieces import raw_records
 from ...spec.collections import TREE_EXTRA, TREE_MAIN
 from ...spec.levels import LEVEL_MAX
 from ...spec.types.blocking import FRUITLESS

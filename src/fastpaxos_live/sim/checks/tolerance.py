@@ -10,8 +10,8 @@ from itertools import combinations
 from typing import TYPE_CHECKING
 
 from ...codec.frames import members_decode
-from ...reference.log.disk import STALL_LEASES, STALL_US_MIN
 from ...spec.formats import RETURNING
+from ...spec.limits import STALL_LEASES, STALL_US_MIN
 from ..cell.runtime import FACTS_AGE_LEASES
 from .invariants import Violation
 

@@ -1,4 +1,4 @@
-"""A disk that ignores flushes, and loses its cache with the power. Nothing on it shows the loss (spec/crash.py)."""
+"""A disk that ignores flushes, and loses its cache with the power. Nothing shows the loss (spec/machines/crash.py)."""
 
 from functools import partial
 from typing import TYPE_CHECKING

@@ -1,6 +1,6 @@
 """Faults that a cell masks, and that last long enough for its replicas to have to admit them (PML 6.3)."""
 
-from ...reference.log.disk import STALL_US_MIN
+from ...spec.limits import STALL_US_MIN
 from ..cell.runtime import FACTS_AGE_LEASES
 from .context import Fault, FaultContext, both_ways
 

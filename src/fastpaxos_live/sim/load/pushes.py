@@ -10,8 +10,8 @@ from functools import partial
 from random import Random
 from typing import TYPE_CHECKING, Any
 
-from ...reference.replica.clock import CLOCK_BOUND_MS
 from ...spec.levels import LEVEL_RECEIPTS
+from ...spec.limits import CLOCK_BOUND_MS
 from ...spec.pushes import REMIND_US
 from ..cell.link import Error, Link, decode, encode
 from ..checks.handover import check_unnoticed

@@ -15,9 +15,8 @@ from typing import cast
 
 from ...disk.startup import Started
 from ...interfaces import Config, Replica
-from ...reference.replica.clock import CLOCK_BOUND_MS
 from ...spec.levels import LEVEL_MAX, LEVEL_MIN
-from ...spec.limits import REPLICAS_MAX
+from ...spec.limits import CLOCK_BOUND_MS, REPLICAS_MAX
 from ..cell.clock import WALL_MS
 from ..cell.disk import kept_lease_us
 from ..cell.machine import Machine, founder_seat

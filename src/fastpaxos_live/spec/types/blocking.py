@@ -1,7 +1,7 @@
 """Waiting for a member (docs/internals/blocking.md)."""
 
-from ..refusals import refusal
 from ..properties import *
+from ..refusals import refusal
 from ..rows import *
 
 # The tries of a waiting client. The operation of one has -1 minus this as its `arg`, in place of the time-out.

@@ -5,8 +5,8 @@ followed by its score in 8 bytes. A stream has records: a word with a tag and li
 the words of its texts.
 """
 
-from ..refusals import refusal
 from ..properties import *
+from ..refusals import refusal
 from ..rows import *
 
 # `arg` is the deadline, or with FLAG_RELATIVE the time to live. FLAG_NX: the key must be missing.

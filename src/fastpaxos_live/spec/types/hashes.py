@@ -1,9 +1,8 @@
 """Hashes, and the operations that they share with sets and sorted sets."""
 
-from ..refusals import refusal
-from .. import properties
 from ..collections import TYPE_HASH
 from ..properties import *
+from ..refusals import refusal
 from ..rows import *
 
 # The flags of these are the type of the key.
@@ -12,7 +11,7 @@ OP_MEMBERS_EXIST = row(81, READS, WORDS, level=2, words=1)
 OP_MEMBERS_DELETE = row(82, WRITES, WORDS, level=2, words=1)
 OP_MEMBERS_ALL = row(83, READS, WORDS, level=2, visits="all")  # `arg`: SHOWS_MEMBERS and so on
 OP_MEMBERS_SCAN = row(84, READS, WORDS, level=2, words=1, visits="members_scan")
-OP_RANDOM_MEMBERS = row(85, READS, WORDS, properties.VARYING, level=2, visits="random_members")
+OP_RANDOM_MEMBERS = row(85, READS, WORDS, VARYING, level=2, visits="random_members")
 
 OP_HGET = row(86, READS, WORDS, level=2, words=1, visits="one")
 OP_HMGET = row(87, READS, WORDS, level=2, words=1, visits="words")
@@ -91,7 +90,7 @@ def _expiring(name: str, time: str, summary: str, flags: int) -> Command:
 def _timing(name: str, summary: str, flags: int) -> Command:
     return Command(
         name, f"key {_FIELDS}", READ, "7.4.0", summary, Core("words", OP_HTTL, flags), "O(A log M)",
-        key_flags="RO access", tips="" if flags & FIELDS_ABSOLUTE else VARYING)
+        key_flags="RO access", tips="" if flags & FIELDS_ABSOLUTE else RANDOM)
 
 
 COMMANDS = [
@@ -144,11 +143,11 @@ COMMANDS = [
     _timing("hpttl", "Returns the milliseconds until fields expire.", 0),
     Command(
         "hrandfield", "key [options=count:integer [WITHVALUES]]", "readonly", "6.2.0", "Returns random fields.",
-        Core("words", OP_RANDOM_MEMBERS, TYPE_HASH), "O(R log M)", key_flags="RO access", tips=VARYING),
+        Core("words", OP_RANDOM_MEMBERS, TYPE_HASH), "O(R log M)", key_flags="RO access", tips=RANDOM),
     Command(
         "hscan", "key cursor:integer [MATCH pattern] [COUNT count:integer] [NOVALUES]", "readonly", "2.8.0",
         "Lists the fields of a hash with their values, some at a time.", Core("words", OP_MEMBERS_SCAN, TYPE_HASH),
-        "O(log M + R)", key_flags="RO access", tips=VARYING),
+        "O(log M + R)", key_flags="RO access", tips=RANDOM),
     Command(
         "hset", "key <field value>...", WRITE, "2.0.0", "Sets fields of a hash, and counts the new ones.",
         Core("words", OP_HSET), "O(A log M)", key_flags="RW update"),

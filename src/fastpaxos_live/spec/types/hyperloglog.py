@@ -5,12 +5,14 @@ the dense encoding all registers follow, lowest bits first. In the sparse one ru
 its length less 1: `00llllll` and `01llllll llllllll` are zeros, and `1vvvvvll` has the value v + 1.
 """
 
-from ..refusals import refusal
+from typing import Any
+
 from ..properties import *
+from ..refusals import refusal
 from ..rows import *
 
 # `arg` of the first two: the longest sparse value, since replicas may differ in that setting.
-_SKETCH = {"handled": "hyperloglog", "cost": "hyperloglog"}
+_SKETCH: dict[str, Any] = {"handled": "hyperloglog", "cost": "hyperloglog"}
 OP_PFADD = row(197, WRITES, WORDS, TAKES_LONG, NEEDS_MEMORY, LENGTHENS, level=2, length="hyperloglog", **_SKETCH)
 OP_PFMERGE = row(
     198, WRITES, WORDS, SEVERAL_ITEMS, TAKES_LONG, NEEDS_MEMORY, LENGTHENS, level=2, length="hyperloglog", **_SKETCH)
@@ -53,6 +55,7 @@ COMMANDS = [
         "pfdebug", "subcommand key", "write denyoom admin", "2.8.9", "Shows the encoding of a HyperLogLog.",
         Core("words", OP_PFDEBUG), "O(1)", key_flags="RW access"),
     Command(
-        "pfmerge", "destkey:key [sourcekey:key...]", "write denyoom", "2.8.9", "Merges HyperLogLogs into the first one.",
+        "pfmerge", "destkey:key [sourcekey:key...]", "write denyoom", "2.8.9",
+        "Merges HyperLogLogs into the first one.",
         Core("hyperloglog", OP_PFMERGE), "O(A)", key_flags="RW access insert|RO access"),
 ]

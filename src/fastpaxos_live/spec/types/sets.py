@@ -68,17 +68,17 @@ COMMANDS = [
         Core("words", OP_SMOVE), "O(log M)", key_flags="RW access delete|RW insert"),
     Command(
         "spop", "key [count:integer]", DELETE, "1.0.0", "Removes random members of a set, and returns them.",
-        Core("words", OP_SPOP), "O(R log M)", key_flags="RW access delete", tips=VARYING),
+        Core("words", OP_SPOP), "O(R log M)", key_flags="RW access delete", tips=RANDOM),
     Command(
         "srandmember", "key [count:integer]", "readonly", "1.0.0", "Returns random members of a set.",
-        Core("words", OP_RANDOM_MEMBERS, TYPE_SET), "O(R log M)", key_flags="RO access", tips=VARYING),
+        Core("words", OP_RANDOM_MEMBERS, TYPE_SET), "O(R log M)", key_flags="RO access", tips=RANDOM),
     Command(
         "srem", "key member...", DELETE, "1.0.0", "Removes members from a set.",
         Core("words", OP_MEMBERS_DELETE, TYPE_SET), "O(A log M)", key_flags="RW delete"),
     Command(
         "sscan", "key cursor:integer [MATCH pattern] [COUNT count:integer]", "readonly", "2.8.0",
         "Lists the members of a set, some at a time.", Core("words", OP_MEMBERS_SCAN, TYPE_SET), "O(log M + R)",
-        key_flags="RO access", tips=VARYING),
+        key_flags="RO access", tips=RANDOM),
     Command(
         "sunion", "key...", "readonly", "1.0.0", "Returns the members that any of the sets has.",
         Core("words", OP_SCOMBINE, SETS_UNION), "O(M log M)", key_flags="RO access", tips=UNORDERED),

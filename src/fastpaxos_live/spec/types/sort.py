@@ -1,7 +1,7 @@
 """SORT."""
 
-from ..refusals import refusal
 from ..properties import *
+from ..refusals import refusal
 from ..rows import *
 
 # With STORE, `arg` is the place of that option among the words. The last two have a GET, or a BY with a star.

@@ -1,4 +1,4 @@
-"""Streams and their consumer groups. commands/streams_records.py of the reference core has the layout."""
+"""Streams and their consumer groups. codec/streams_records.py has the layout."""
 
 from ..properties import *
 from ..rows import *

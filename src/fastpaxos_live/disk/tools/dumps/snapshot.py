@@ -5,7 +5,10 @@ from struct import Struct
 from typing import NamedTuple
 
 from ....codec.chunks import StoredEntry, entries_of, piece_encode
+from ....codec.dump_items import items_in
+from ....codec.pieces import packed_records
 from ....codec.rdb_items import ID_HALF, Item, Run, State
+from ....codec.streams_fields import templates_in
 from ....codec.times import shifted_chunk
 from ....spec.collections import TREE_MAIN, TYPE_STREAM
 from ....spec.formats import CHUNK_BYTES, ENTRY_BYTES, ENTRY_BYTES_1, ENTRY_FORM_AT, FORM_COLLECTION, SECTION_ENTRIES
@@ -128,9 +131,6 @@ def batches_of(
 
 def stream_items(main: Iterable[list[Pair]], extra: list[Pair], room: int = SHORT_BYTES) -> Iterator[Item]:
     """Yield the items of a stream with these records in its trees, its messages in runs. Raises ValueError."""
-    from ....reference.commands.dump_items import items_in  # late: most snapshots don't need these
-    from ....reference.commands.streams_fields import templates_in
-
     templates, length = templates_in(extra), 0
     last: list[Pair] = []
     for records in filter(None, main):
@@ -161,11 +161,9 @@ def _key_of(chunk: Chunk, part: slice, pieces: Pieces, scope: Scope) -> Batch | 
         batch, _, _ = from_chunk(b"".join([*pieces.held, data]), 0, chunk.version, chunk.database, scope)
         if batch.count:
             return batch
-    from ....reference.store.collection import Collection, is_large, is_sound  # late: most snapshots don't need it
-    from ....reference.store.pieces import raw_records
-
-    if not is_sound(entry.value) or is_large(entry.value) != bool(pieces.size):
+    records = packed_records(entry.value)
+    if (records is None) != bool(pieces.size):
         raise ValueError("a collection is malformed")
-    if not pieces.size:
-        pieces.held = [piece_encode(entry.value[0], raw_records(Collection.from_value(entry.value)), SHORT_BYTES)]
+    if records:
+        pieces.held = [piece_encode(entry.value[0], iter(records), SHORT_BYTES)]
     return Single(chunk.database, entry, pieces)

@@ -15,10 +15,10 @@ from typing import Any, cast
 import redis
 
 from ....client import code_of
+from ....codec.dump_items import KINDS
 from ....codec.rdb_items import STREAM, ZSET
 from ....disk.snapshots import Entry
 from ....disk.tools.dumps._dumps import memory_for
-from ....reference.commands.dump_items import KINDS
 from ....scripts.interface import View
 from ....scripts.lua.engine import LuaEngine
 from ....service.users.book import BadRule, Book

@@ -5,12 +5,7 @@ import struct
 from collections.abc import Iterable, Iterator
 from itertools import islice
 
-from ...codec import rdb_items as items
-from ...codec.rdb_items import ID_HALF, Item, sound_stream
-from ...codec.rdb_packed import Malformed
-from ...codec.rdb_read import DOUBLE
-from ...codec.times import shifted
-from ...spec.collections import (
+from ..spec.collections import (
     FIELD_DEADLINE_MAX,
     TREE_EXTRA,
     TREE_MAIN,
@@ -20,8 +15,8 @@ from ...spec.collections import (
     TYPE_STREAM,
     TYPE_ZSET,
 )
-from ...spec.levels import LEVEL_MAX, LEVEL_RELEASED
-from ...spec.types.dump import (
+from ..spec.levels import LEVEL_MAX, LEVEL_RELEASED
+from ..spec.types.dump import (
     RESTORE_CONSUMER,
     RESTORE_GROUP,
     RESTORE_MESSAGE,
@@ -29,10 +24,15 @@ from ...spec.types.dump import (
     RESTORE_PENDING,
     RESTORE_STATE,
 )
-from ..store import fields as timed_fields
-from ..store.collection import Collection
+from . import fields as timed_fields
+from . import rdb_items as items
 from . import streams_records as records
+from .collection import Collection
+from .rdb_items import ID_HALF, Item, sound_stream
+from .rdb_packed import Malformed
+from .rdb_read import DOUBLE
 from .streams_fields import expanded, stored, templates_in, templates_of, texts_of
+from .times import shifted
 
 NAMES = {
     TYPE_HASH: items.HASH, TYPE_LIST: items.LIST, TYPE_SET: items.SET, TYPE_ZSET: items.ZSET, TYPE_STREAM: items.STREAM,

@@ -1,6 +1,6 @@
 """The events, effects and questions of the machines of a client's connection."""
 
-from ..smc.language import *
+from ...smc.language import *
 
 # Events of the connection's next request.
 Reply = event()            # it has a reply that needs no data

@@ -13,11 +13,11 @@ extra tree:
 The hash is the cursor of HSCAN, SSCAN and ZSCAN, so a scan survives changes and another master. Its seed is fixed:
 members with the same hash cost a tree only comparisons, though a scan returns all of them in one reply.
 
-This core has lists, dictionaries and `sortedcontainers` instead of trees. So the memory that counts for the limit is a
-formula of records and bytes in both cores.
+`Collection`, which the tools and the reference core use, has lists, dictionaries and `sortedcontainers` instead of
+trees. So the memory that counts for the limit is a formula of records and bytes in both cores.
 
-This core verifies single records, and the compiled one whole leaves. So it may find a flipped bit later, and the traces
-of the two can differ from there on. In the compiled core a mismatch sets a flag, which the store turns into its fault;
+It verifies single records, and the compiled core whole leaves. So it may find a flipped bit later, and the traces of
+the cores can differ from there on. In the compiled core a mismatch sets a flag, which the store turns into its fault;
 if the leaf's structure is broken, the process ends at once. A command verifies a long member only once, and at most
 256 MiB of them, all that it may return, so look-ups can't make it hash without bound.
 """
@@ -35,8 +35,7 @@ from typing import Any, NamedTuple
 
 from xxhash import xxh3_64_intdigest
 
-from ...codec.integer import parse_integer
-from ...spec.collections import (
+from ..spec.collections import (
     COLL_HEAD_BYTES,
     COLL_MEMORY_BASE,
     COLL_MEMORY_SHARE,
@@ -57,7 +56,8 @@ from ...spec.collections import (
     TYPE_STREAM,
     TYPE_ZSET,
 )
-from ...spec.formats import ENTRY_BYTES, PIECE_HEAD_BYTES, RAW_BYTES
+from ..spec.formats import ENTRY_BYTES, PIECE_HEAD_BYTES, RAW_BYTES
+from .integer import parse_integer
 
 _PACKED_HEAD = struct.Struct("<BBH")
 _LARGE_HEAD = struct.Struct("<BBxxIQQQQ")
@@ -108,7 +108,7 @@ def _by_integer(record: Record) -> int:
 
 
 def _sorted(order: Callable[[Record], Any], records: list[Record]) -> Any:
-    from sortedcontainers import SortedKeyList  # a replica with the compiled core never needs it
+    from sortedcontainers import SortedKeyList  # late: it would slow down the start
 
     return SortedKeyList(records, key=order)
 

@@ -4,10 +4,10 @@ from collections.abc import Iterator
 from math import isnan
 from struct import Struct
 
-from ...codec.chunks import StoredEntry, records_of
-from ...spec.collections import TREE_EXTRA, TREE_MAIN, TYPE_HASH, TYPE_LIST, TYPE_STREAM, TYPE_ZSET
-from ...spec.formats import FORM_COLLECTION
+from ..spec.collections import TREE_EXTRA, TREE_MAIN, TYPE_HASH, TYPE_LIST, TYPE_STREAM, TYPE_ZSET
+from ..spec.formats import FORM_COLLECTION
 from . import fields
+from .chunks import StoredEntry, records_of
 from .collection import Collection, is_large, is_sound
 
 _SCORE = Struct("<d")
@@ -19,6 +19,13 @@ def raw_records(c: Collection) -> Iterator[tuple[int, bytes, bytes]]:
         yield TREE_MAIN, member, _SCORE.pack(score) if c.type == TYPE_ZSET else value
     for member, value, _ in c.ordered_walk(TREE_EXTRA) if c.extra_records else ():
         yield TREE_EXTRA, member, value
+
+
+def packed_records(value: bytes) -> list[tuple[int, bytes, bytes]] | None:
+    """Return the same for the value of a collection's entry, or None if that is only a head. Raises ValueError."""
+    if not is_sound(value):
+        raise ValueError("a collection is malformed")
+    return None if is_large(value) else list(raw_records(Collection.from_value(value)))
 
 
 def _add_raw(c: Collection, tree: int, key: bytes, value: bytes) -> bool:

@@ -12,11 +12,11 @@ moves carry these records as they are.
 
 from collections.abc import Iterable, Mapping
 
-from ...codec.reply import array, bulk
-from ...spec.collections import TREE_EXTRA
-from ...spec.levels import LEVEL_TEMPLATES
-from ...spec.types import streams as spec
-from ..store.collection import Collection
+from ..spec.collections import TREE_EXTRA
+from ..spec.levels import LEVEL_TEMPLATES
+from ..spec.types import streams as spec
+from .collection import Collection
+from .reply import array, bulk
 
 _TAG = bytes([spec.STREAM_TEMPLATE])
 

@@ -1,6 +1,6 @@
 """The events, effects and questions of the machine of a move."""
 
-from ..smc.language import *
+from ...smc.language import *
 
 # Events at the target of a move.
 Open = event()             # a tool asks for slots

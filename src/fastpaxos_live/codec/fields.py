@@ -11,7 +11,7 @@ if all have one. So EXISTS, DBSIZE, SCAN and WATCH need not know of fields. The 
 the extra tree. A hash without deadlines pays for one comparison.
 """
 
-from ...spec.collections import FIELD_BY_NAME, FIELD_DEADLINE_MAX, FIELD_OF_KEY, FIELD_TIME_BYTES, TREE_EXTRA, TYPE_HASH
+from ..spec.collections import FIELD_BY_NAME, FIELD_DEADLINE_MAX, FIELD_OF_KEY, FIELD_TIME_BYTES, TREE_EXTRA, TYPE_HASH
 from .collection import Collection, position_of
 
 _OF_KEY = bytes([FIELD_OF_KEY])

@@ -27,9 +27,8 @@ An ID is one integer here: its milliseconds times 2^64, plus its sequence number
 import struct
 from dataclasses import dataclass
 
-from ...codec.integer import INTEGER_MAX
-from ...spec.collections import TREE_EXTRA, TREE_MAIN
-from ...spec.types.streams import (
+from ..spec.collections import TREE_EXTRA, TREE_MAIN
+from ..spec.types.streams import (
     STREAM_CONSUMER,
     STREAM_GROUP,
     STREAM_HEAD,
@@ -38,7 +37,8 @@ from ...spec.types.streams import (
     STREAM_OWNED,
     STREAM_PENDING,
 )
-from ..store.collection import Collection
+from .collection import Collection
+from .integer import INTEGER_MAX
 from .streams_fields import expanded, templates_of
 
 SEQUENCES = 1 << 64

@@ -4,7 +4,7 @@ Each message carries `sender` and `now`, the receiver's clock when it arrived. A
 machines, or from another machine of the same replica. docs/internals/specification.md explains the language.
 """
 
-from ..smc.language import *
+from ...smc.language import *
 
 # Between replicas. commit: the sender's commit index; lease: its LEASE_GRANT.
 # partners: after a crash of the sender's machine, the replicas that may know what it has forgotten (crash.py).
