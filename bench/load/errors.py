@@ -1,9 +1,12 @@
 """How a load fails, and which failures are over once the cell has a master again."""
 
+import re
 import time
 from collections.abc import Callable
 
-MOVED = ("TRYAGAIN", "UNKNOWN", "CLUSTERDOWN", "MOVED")  # errors that clients of a former master get
+from fastpaxos_live.codec.refusals import reply_means
+from fastpaxos_live.spec.outcomes import Outcome
+
 REPEATS_MAX = 20
 PAUSE_S = 0.1  # between two attempts
 
@@ -13,8 +16,8 @@ class LoadError(Exception):
 
 
 def is_of_failover(error: Exception) -> bool:
-    """Return whether a change of the master explains the error."""
-    return any(code in str(error) for code in MOVED)
+    """Return whether a change of the master explains the error, which may quote a reply anywhere."""
+    return any(reply_means(f"-{code} ".encode(), Outcome.TRANSIENT) for code in re.findall("[A-Z]+", str(error)))
 
 
 def through_failovers(write: Callable[[], object]) -> None:

@@ -7,12 +7,12 @@ from typing import Any, TypeVar
 
 import redis
 
-from fastpaxos_live.client import code_of
 from fastpaxos_live.client.login import Login
+from fastpaxos_live.client.requests import means
 from fastpaxos_live.ops.errors import CommandFailed
 from fastpaxos_live.ops.health.settings import record_in
 from fastpaxos_live.ops.remote.query import Asker, Info, members_of
-from fastpaxos_live.ops.remote.retries import TRANSIENT
+from fastpaxos_live.spec.outcomes import Outcome
 from fastpaxos_live.text import Address, escape
 
 from ..load import generator
@@ -91,7 +91,7 @@ class SweptCell:
             try:
                 return work()
             except redis.ResponseError as error:
-                if code_of(error) not in TRANSIENT:
+                if not means(error, Outcome.TRANSIENT):
                     raise SetupError(f"{name}: {escape(str(error))}") from None
                 trouble = str(error)
             except (redis.ConnectionError, redis.TimeoutError, _Moved) as error:

@@ -47,7 +47,7 @@ def _messages(unit: Unit, frames: Table) -> str:
 
 def _commands() -> str:
     lines = ["# Made by the build from spec/commands.py and spec/operations.py."]
-    lines += _strings({"RESP_ABSENT": " ".join([*HINTS, *REFUSED.values()]) + " "})
+    lines += _strings({"RESP_ABSENT": " ".join([*HINTS, *REFUSED.values(), ""]).encode()})
     lines += ["", "cdef void resp_table() noexcept nogil:"]
     for name, command in COMMANDS.items():
         arity, (encoder, opcode, flags, arg) = command.dispatched()
@@ -81,7 +81,7 @@ def _twins(target: str, twins: str) -> list[str]:
 
 def _errors() -> str:
     defined = vars(errors) | types.DEFINED
-    texts = {f"REPLY_{name}": text.decode() for name, text in defined.items() if name.startswith(("ERR_", "ADVICE_"))}
+    texts = {f"REPLY_{name}": text for name, text in defined.items() if name.startswith(("ERR_", "ADVICE_"))}
     templates = ["", "REFUSAL_TEMPLATES = [", *(f"    {row!r}," for row in TEMPLATES.items()), "]"]
     return "\n".join(["# Made by the build from spec/errors.py and spec/types/.", *_strings(texts), *templates]) + "\n"
 
@@ -93,10 +93,17 @@ def _types(tables: list[Table]) -> str:
     return "\n".join(["# Made by the build from spec/types/.", *emit_enums(own)]) + "\n"
 
 
-def _strings(texts: dict[str, str]) -> list[str]:
-    # Macros, so that the C compiler knows the lengths.
-    macros = [f"    #define {name} {json.dumps(text)}" for name, text in texts.items()]
-    return ["cdef extern from *:", '    r"""', *macros, '    """', *(f"    const char *{name}" for name in texts)]
+def _strings(texts: dict[str, bytes | tuple[bytes, ...]]) -> list[str]:
+    # Macros, so that the C compiler knows the lengths; a tuple becomes an array.
+    definitions, declarations = [], []
+    for name, text in texts.items():
+        if isinstance(text, bytes):
+            definitions.append(f"    #define {name} {json.dumps(text.decode())}")
+        else:
+            items = ", ".join(json.dumps(one.decode()) for one in text)
+            definitions.append(f"    static const char *const {name}[] __attribute__((unused)) = {{{items}}};")
+        declarations.append(f"    const char *{'*' * isinstance(text, tuple)}{name}")
+    return ["cdef extern from *:", '    r"""', *definitions, '    """', *declarations]
 
 
 def _event_tables() -> str:

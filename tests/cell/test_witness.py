@@ -15,7 +15,7 @@ from fastpaxos_live.config.cell import ConfigError, load_config
 from fastpaxos_live.disk.names import snapshot_instance
 from fastpaxos_live.host.exits import STAY_DOWN
 from fastpaxos_live.spec.commands import COMMANDS
-from fastpaxos_live.spec.phrases import WITNESS
+from fastpaxos_live.spec.errors import ERR_WITNESS
 from fastpaxos_live.testing import HOST, LONG_LEASE, Cell, Connection, wait_until
 
 W = 3
@@ -52,7 +52,7 @@ def shared(tmp_path_factory):
 
 
 def test_a_witness_answers_no_command_as_if_there_were_no_data(shared):
-    refusal = f"-ERR {WITNESS}, and has no data: the master is {HOST}:{shared.ports[shared.master()]}".encode()
+    refusal = ERR_WITNESS + f"{HOST}:{shared.ports[shared.master()]}".encode()
     requests = [
         [b"GET", b"key"], [b"SET", b"key", b"other"], [b"DBSIZE"], [b"SCAN", b"0"], [b"KEYS", b"*"], [b"RANDOMKEY"],
         [b"BLPOP", b"list", b"0"], [b"EVAL", b"return 1", b"0"], [b"SCRIPT", b"EXISTS", b"0" * 40],
@@ -68,7 +68,7 @@ def test_a_witness_answers_no_command_as_if_there_were_no_data(shared):
         if command.keys[0] and not command.subcommands:
             with Connection(shared.ports[W]) as connection:
                 assert connection.ask(name.encode(), *[b"1"] * (abs(command.arity) - 1))[:1] == b"-", name
-    with pytest.raises(redis.ResponseError, match=WITNESS):
+    with pytest.raises(redis.ResponseError, match="this replica is a witness"):
         shared.client(W).pipeline().get("key").execute()
     assert shared.info(W)["witness"] == 1 and "db0" not in shared.info(W)
 

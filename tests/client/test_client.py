@@ -14,7 +14,9 @@ from fastpaxos_live.client import AsyncClient, Client
 from fastpaxos_live.client import cell as module
 from fastpaxos_live.client.pipelines import _request
 from fastpaxos_live.client.replicas import Use
+from fastpaxos_live.codec import refusals
 from fastpaxos_live.request_keys import text_of
+from fastpaxos_live.spec import errors
 
 
 def playing(execute_command: Any, **others: Any) -> Any:
@@ -68,9 +70,9 @@ REFUSED = redis.ConnectionError("refused")
 CROWDED = redis.ConnectionError("Too many connections")
 MOVED = MovedError("1 h:9")
 FULL = redis.ResponseError("disk full, nothing was done")
-MEMORY = redis.ResponseError("command not allowed when used memory > 'maxmemory'.")  # some releases have a class
-GONE = redis.ResponseError("NOSESSION nothing was done: this session has expired")
-LARGE = redis.ResponseError("request too large: at most 9 bytes an argument and 9 in all")
+MEMORY = redis.exceptions.OutOfMemoryError(refusals.text_of(errors.ERR_MEMORY))
+GONE = redis.ResponseError(f"NOSESSION {refusals.text_of(errors.ERR_NO_SESSION)}")
+LARGE = redis.ResponseError(refusals.text_of(errors.ERR_TOO_LARGE % (9, 9)))
 DENIED = redis.AuthenticationError("invalid username-password pair")
 CLIENTS_FULL = redis.ConnectionError("max number of clients reached")
 WRITES: dict[str, tuple[list[Any], str, Any]] = {  # the replies, the ports, and the result

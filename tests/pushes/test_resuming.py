@@ -6,7 +6,7 @@ from tests.pushes.test_pushes import cell as cell
 from tests.pushes.test_pushes import message
 
 from fastpaxos_live.host.pushes import history
-from fastpaxos_live.spec import phrases
+from fastpaxos_live.spec.errors import ERR_MESSAGES_BEHIND
 from fastpaxos_live.testing import request
 
 USER = "ACL SETUSER u on >pw resetchannels +@pubsub +@connection"
@@ -100,7 +100,7 @@ def test_a_replica_says_if_it_may_still_reach_a_position(cell: Talking) -> None:
         cell.open("new", cell.follower)
         cell[cell.follower].feed_client(cell.places["new"][1], request(b"FPL.PROXY", b"RESUME", epoch + position[8:]))
         reply = cell.ask("new", "PING")
-        assert reply.startswith(b"-NOMESSAGES") and (phrases.BEHIND.encode() in reply) == is_behind
+        assert reply.startswith(b"-NOMESSAGES") and reply.startswith(ERR_MESSAGES_BEHIND[:-2]) == is_behind
 
 
 def test_all_replicas_keep_messages_until_a_while_after_the_last_parcels(

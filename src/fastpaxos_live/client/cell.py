@@ -21,10 +21,11 @@ from typing import Any
 import redis
 from redis.exceptions import AuthenticationError, AuthorizationError, BusyLoadingError, NoPermissionError
 
+from ..codec.reply import CLIENTS_FULL
 from ..multiop import split
 from ..request_keys import full_name
 from ..request_kinds import UNFLAGGED_WRITES, bytes_of, is_write, name_of
-from ..spec import phrases
+from ..spec.outcomes import Outcome
 from ..text import InputError, parse_address
 from ..watch import LOST, CursorLost
 from . import routing
@@ -34,21 +35,16 @@ from .options import UNIX
 from .plans import MESSAGE, READ, WRITE, Plan
 from .replicas import Replicas, Use
 from .requests import (
-    CLIENTS_FULL,
     MESSAGES,
-    NO_ROOM,
-    NOT_DONE,
-    NOT_DONE_NOW,
     POOL_FULL,
     READING_SCRIPTS,
     SCRIPTS,
     SENT_ONCE,
     WITNESS,
     code_of,
-    is_in_doubt,
     master_named,
+    means,
     needs_time,
-    says,
 )
 from .routing import Args, Steps
 
@@ -201,7 +197,7 @@ class Cell:
                 if time.monotonic() >= deadline or "-fpl.session" in self._replicas.state.hints:
                     raise
             except redis.RedisError as error:
-                if not isinstance(error, redis.ConnectionError) and not is_in_doubt(error):
+                if not isinstance(error, redis.ConnectionError) and not means(error, Outcome.IN_DOUBT):
                     raise
                 return (yield from self._repeated(args, options, deadline))
         elif not is_write(name if name in UNFLAGGED_WRITES else words[0]):
@@ -222,9 +218,9 @@ class Cell:
                 return (yield from self._repeated(request, {**options, "inner": name}, deadline, first))
             except redis.ResponseError as error:
                 is_own = session and name_of(names[0]) in SCRIPTS and not isinstance(error, NoPermissionError)
-                if not is_own and says(error, *phrases.WITHOUT_SESSION):
+                if not is_own and means(error, Outcome.WITHOUT_SESSION):
                     break
-                if not str(error).startswith(phrases.SESSION_ENDED):
+                if not means(error, Outcome.SESSION_ENDED):
                     if options.get("plan") is MESSAGE and _is_unlogged(error):
                         break
                     raise
@@ -248,18 +244,18 @@ class Cell:
         try:
             return (yield from send(("FPL.SESSION", session.id, session.number, b"EXEC")))
         except (redis.ConnectionError, redis.TimeoutError, redis.ResponseError) as lost:
-            if code_of(lost) in NOT_DONE or says(lost, phrases.SESSION_ENDED):
-                session.used = -inf if says(lost, phrases.SESSION_ENDED) else session.used
+            if means(lost, Outcome.NOT_DONE | Outcome.SESSION_ENDED):
+                session.used = -inf if means(lost, Outcome.SESSION_ENDED) else session.used
                 return None
-            if isinstance(lost, redis.ResponseError) and not is_in_doubt(lost):
+            if isinstance(lost, redis.ResponseError) and not means(lost, Outcome.IN_DOUBT):
                 raise
             try:
                 request = "FPL.SESSION", b"SETTLE", session.id, session.number, token.encode()
                 return (yield from self._repeated(request, {}, deadline))
             except redis.RedisError as error:
-                if says(error, token):
+                if token in str(error):
                     return None
-                raise error if str(error).startswith(phrases.DONE) else lost from None
+                raise error if means(error, Outcome.DONE) else lost from None
         finally:
             self.sessions.append(session)
 
@@ -316,13 +312,12 @@ class Cell:
 
     def _leaves_doubt(self, error: redis.RedisError, address: str, unknown: redis.RedisError | None) -> bool:
         # Returns whether an attempt with this error may have been executed. Raises unless another one can help.
-        code = code_of(error)
         is_denied = isinstance(error, AuthenticationError | AuthorizationError | NoPermissionError)
-        if unknown and (is_denied or code in NOT_DONE_NOW):
+        if unknown and (is_denied or means(error, Outcome.SESSION_ENDED | Outcome.TOO_LARGE)):
             raise unknown from error
         if is_denied or isinstance(error, redis.ResponseError):
-            if code in NOT_DONE or unknown and code in NO_ROOM or is_in_doubt(error):
-                return code == "UNKNOWN"
+            if means(error, Outcome.NOT_DONE | Outcome.IN_DOUBT) or unknown and means(error, Outcome.NO_ROOM):
+                return means(error, Outcome.IN_DOUBT)
             try:
                 raise error from unknown  # so the caller can tell that an earlier copy may have been executed
             finally:
@@ -375,13 +370,13 @@ def _use(address: str, args: Args, forwards: bool) -> Use:
 
 def _is_unlogged(error: redis.ResponseError) -> bool:
     # Returns whether the log has refused each copy of a request, as with a full disk. A message can do without the log.
-    is_certain = error.__cause__ is None and not is_in_doubt(error) and not says(error, phrases.DONE)
-    return is_certain and code_of(error) not in NOT_DONE and not isinstance(error, NoPermissionError)
+    is_certain = error.__cause__ is None and not means(error, Outcome.IN_DOUBT | Outcome.DONE)
+    return is_certain and not means(error, Outcome.NOT_DONE) and not isinstance(error, NoPermissionError)
 
 
 def _may_be_own(error: redis.RedisError) -> bool:
     # Returns whether a script may have run, and replied with an error that looks like the cell's.
-    return isinstance(error, BusyLoadingError) or code_of(error) == "TRYAGAIN" and not says(error, phrases.NOTHING_DONE)
+    return isinstance(error, BusyLoadingError) or code_of(error) == "TRYAGAIN" and not means(error, Outcome.UNDONE)
 
 
 class InCluster(Cell):

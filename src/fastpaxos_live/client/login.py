@@ -29,7 +29,9 @@ import redis
 from redis.backoff import NoBackoff
 from redis.retry import Retry
 
-from ..spec import phrases
+from ..codec.refusals import says
+from ..codec.reply import WRONG_PASSWORD
+from ..spec.errors import ERR_NEEDS_TLS
 from ..text import Address, InputError, parse_addresses
 from ..text.addresses import names_tls
 from ..text.passwords import PASSWORD, REQUIREPASS, USER, password_in
@@ -296,13 +298,13 @@ def refusal_of(error: BaseException) -> str | None:
     for each in (error, error.__context__):
         if isinstance(each, ssl.SSLError):
             return f"TLS: {NO_TLS if isinstance(each, ssl.SSLEOFError) else tls_reason(each)}"
-    if phrases.NEEDS_TLS in str(error):
+    if says(error, ERR_NEEDS_TLS):
         return NEEDS_TLS
     if isinstance(error, redis.exceptions.NoPermissionError):
         return str(error)
     if not isinstance(error, redis.AuthenticationError):
         return None
-    is_wrong = phrases.WRONG_PASSWORD in str(error)
+    is_wrong = WRONG_PASSWORD in str(error)
     return f"{'wrong user or password' if is_wrong else 'it needs a password'} ({ADVICE})"
 
 

@@ -10,12 +10,13 @@ import redis
 
 from ..nearest import TRIPS, bar_s, nearest
 from ..request_kinds import bytes_of
+from ..spec.outcomes import Outcome
 from .attempts import Attempt
 from .cell import First
 from .connections import SHARE
 from .plans import PLANS, READ
 from .replicas import Replicas, Use
-from .requests import NOT_DONE, code_of, is_in_doubt
+from .requests import code_of, means
 from .routing import Steps
 
 READS = 100  # before the round trips are timed, which a short program would not gain by
@@ -47,7 +48,7 @@ class Near:
 
     def is_final(self, error: redis.RedisError) -> bool:
         """Return whether the master would give this error of the near replica, too. Others may come from a lag."""
-        if not isinstance(error, redis.ResponseError) or code_of(error) in NOT_DONE or is_in_doubt(error):
+        if not isinstance(error, redis.ResponseError) or means(error, Outcome.NOT_DONE | Outcome.IN_DOUBT):
             self._give_up()
         return code_of(error) == "WRONGTYPE"
 

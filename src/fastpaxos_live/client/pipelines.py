@@ -13,20 +13,20 @@ from typing import Any
 import redis
 from redis.client import EMPTY_RESPONSE, NEVER_DECODE
 
-from ..codec.refusals import limit_of
+from ..codec.refusals import limit_of, says, text_of
 from ..multiop import split
 from ..request_keys import full_name
 from ..request_kinds import bytes_of, is_write, wait_of
-from ..spec import phrases
-from ..spec.errors import ERR_STOPPED
+from ..spec.errors import ERR_CROSSSLOT, ERR_INSIDE, ERR_LEVEL, ERR_OVERSHOOT, ERR_STOPPED, ERR_SYNTAX
 from ..spec.limits import REQUEST_KEYS_MAX
 from ..spec.operations import PARTS_MAX
+from ..spec.outcomes import Outcome
 from .attempts import called
 from .commands import QuickCommands
 from .connections import COMMAND_NAME, OF_STATE, exchange, if_interrupted
 from .plans import MULTIOP, PLANS, READ, Plan, plan_of_multiop
 from .replica import AsyncPlainPipeline, PlainPipeline, parsed
-from .requests import MESSAGES, NOT_DONE, SCRIPTS, WITNESS, code_of, is_in_doubt, is_read, is_refused, says
+from .requests import MESSAGES, SCRIPTS, WITNESS, code_of, is_read, is_refused, means
 from .routing import Args, Steps
 
 Stack = list[Any]
@@ -77,14 +77,14 @@ def _is_limited(result: object) -> bool:
 
 
 def _stopped(stack: Stack) -> list[redis.ResponseError]:
-    return [redis.ResponseError(ERR_STOPPED.decode().removeprefix("-ERR ").rstrip()) for _ in stack]
+    return [redis.ResponseError(text_of(ERR_STOPPED)) for _ in stack]
 
 
 def _is_final(error: redis.RedisError, is_whole: bool) -> bool:
     # Returns whether a MultiOp may have been executed, or would fail in any other form, too.
-    if is_in_doubt(error) or code_of(error) in NOT_DONE or str(error).startswith(phrases.DONE):
+    if means(error, Outcome.NOT_DONE | Outcome.IN_DOUBT | Outcome.DONE):
         return True
-    return is_whole and str(error).startswith(phrases.NOTHING_DONE)
+    return is_whole and means(error, Outcome.UNDONE)
 
 
 def _parse_each(commands: list[Args], replica: Any) -> Any:
@@ -123,7 +123,7 @@ class _Pipelining(QuickCommands):
 
     def annotate_exception(self, exception: Any, number: int, command: Any) -> None:
         """Say which command has failed, unless the error is one by which the client finds the master."""
-        if code_of(exception) not in NOT_DONE:
+        if not means(exception, Outcome.NOT_DONE):
             self._plain.annotate_exception(self, exception, number, command)
 
     def _immediate(self, args: Args, options: dict[str, Any]) -> Steps[Any]:
@@ -209,16 +209,16 @@ class _Pipelining(QuickCommands):
                 if _is_final(error, is_whole=is_atomic or len(stack) == 1):
                     raise
                 # An earlier copy may have been executed, unless this is the reply that the session has kept.
-                if isinstance(error.__cause__, redis.RedisError) and not says(error, phrases.OUT_OF_TIME):
+                if isinstance(error.__cause__, redis.RedisError) and not means(error, Outcome.OUT_OF_TIME):
                     raise error.__cause__ from None
                 # A caller who reads the errors among the results gets one for each command, as from redis-py.
                 if raise_on_error and not (yield from self._needs_other_form(stack, request, error, is_atomic)):
                     raise
                 # One by one, nothing runs behind a refused command. A pipeline that is too long would take ages so.
-                is_malformed = not says(error, *phrases.WITHOUT_MULTIOP, *phrases.TOO_MUCH, *phrases.TOO_LONG)
-                is_apart = says(error, phrases.CROSS_SLOT)
-                is_apart |= raise_on_error and (is_malformed or says(error, phrases.OVERSHOOT))
-                is_apart |= says(error, *phrases.TOO_MUCH) and _writes_after_read(commands)
+                is_malformed = not means(error, Outcome.WITHOUT_MULTIOP | Outcome.TOO_MUCH | Outcome.TOO_LONG)
+                is_apart = says(error, ERR_CROSSSLOT)
+                is_apart |= raise_on_error and (is_malformed or says(error, ERR_OVERSHOOT))
+                is_apart |= means(error, Outcome.TOO_MUCH) and _writes_after_read(commands)
         yield from self._load_scripts()
         if not (self.watching or is_atomic or has_state) and (is_apart or self._seed.router.is_active):
             return (yield from self._one_by_one(stack, raise_on_error))
@@ -245,7 +245,7 @@ class _Pipelining(QuickCommands):
             is_pipelined = is_pipelined and time.monotonic() >= replicas.old_until
             replies = (yield from self._seed.asked((*request, _PIPELINED) if is_pipelined else request, {}))[1]
         except redis.ResponseError as error:
-            if not is_pipelined or error.__cause__ or not says(error, *phrases.WITHOUT_PIPELINED):
+            if not is_pipelined or error.__cause__ or not says(error, ERR_SYNTAX, ERR_LEVEL):  # as of an older cell
                 raise
         else:
             return (yield from self._completed(stack, replies, raise_on_error))
@@ -264,7 +264,7 @@ class _Pipelining(QuickCommands):
             try:
                 more = self._parsed(some, (yield from self._executed(some, raise_on_error)), False)
             except redis.ResponseError as error:  # it is not about the whole pipeline
-                if is_in_doubt(error) or code_of(error) in NOT_DONE:
+                if means(error, Outcome.NOT_DONE | Outcome.IN_DOUBT):
                     raise
                 return results + [error] * (len(stack) - len(results))
             results += more
@@ -275,16 +275,16 @@ class _Pipelining(QuickCommands):
     def _needs_other_form(self, stack: Stack, request: Args, error: redis.RedisError, is_atomic: bool) -> Steps[bool]:
         # Returns whether the MultiOp was refused for being one. If one of its commands is at fault, another form would
         # execute the rest, and that is right only for a malformed command outside a transaction.
-        if says(error, *phrases.WITHOUT_MULTIOP):
+        if means(error, Outcome.WITHOUT_MULTIOP):
             return True
-        if says(error, *phrases.TOO_MUCH):
+        if means(error, Outcome.TOO_MUCH):
             return not is_atomic
         if is_refused(error):
             return False
-        is_needed = is_long = says(error, *phrases.TOO_LONG)
+        is_needed = is_long = means(error, Outcome.TOO_LONG)
         for number, args, mistake in (yield from self._mistakes(stack, request)):
             if is_long or str(mistake) == str(error):
-                if is_atomic or says(mistake, phrases.TOO_LARGE):
+                if is_atomic or means(mistake, Outcome.TOO_LARGE):
                     self.annotate_exception(mistake, number, args)
                     raise mistake from None
                 is_needed = True
@@ -296,7 +296,7 @@ class _Pipelining(QuickCommands):
         errors = yield from self._seed.asked(request, {"call": partial(_parse_each, sent(stack))})
         return [
             (number, args, error) for (number, args), error in zip(numbered, errors, strict=True)
-            if not says(error, phrases.NOT_INSIDE) and code_of(error) not in NOT_DONE]
+            if not says(error, ERR_INSIDE) and not means(error, Outcome.NOT_DONE)]
 
     def _parsed(self, stack: Stack, results: list[Any], raise_on_error: bool) -> list[Any]:
         has_errors = any(issubclass(kind, Exception) for kind in {*map(type, results)})
@@ -323,8 +323,8 @@ class _Pipelining(QuickCommands):
             try:
                 results.append((yield from self._seed.asked(args, options)))
             except redis.ResponseError as error:
-                if is_in_doubt(error) or code_of(error) in NOT_DONE:  # or each command would take `retry_timeout`
-                    raise
+                if means(error, Outcome.NOT_DONE | Outcome.IN_DOUBT):
+                    raise  # or each command would take `retry_timeout`
                 results.append(error)
                 if _is_limited(error):
                     return results + _stopped(stack[len(results) :])
@@ -336,7 +336,7 @@ class _Pipelining(QuickCommands):
         yield from self._move(pool)
         self.command_stack, self.explicit_transaction = stack, is_atomic
         results: list[Any] = yield called(self._plain.execute, self, False)
-        if trusts_errors and all(isinstance(one, redis.RedisError) and code_of(one) in NOT_DONE for one in results):
+        if trusts_errors and all(isinstance(one, redis.RedisError) and means(one, Outcome.NOT_DONE) for one in results):
             raise results[0]
         for one in results:  # a witness also answers some commands, such as PING
             if isinstance(one, redis.RedisError) and code_of(one) == WITNESS:

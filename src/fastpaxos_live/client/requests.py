@@ -5,26 +5,29 @@ from collections.abc import Callable, Sequence
 from typing import Any
 
 import redis
-from redis.exceptions import ClusterDownError, MovedError, NoPermissionError, OutOfMemoryError, TryAgainError
+from redis.exceptions import (
+    ClusterCrossSlotError,
+    ClusterDownError,
+    MovedError,
+    NoPermissionError,
+    OutOfMemoryError,
+    TryAgainError,
+)
 
 from .. import request_keys
+from ..codec.refusals import reply_means, text_of
 from ..request_keys import full_name
 from ..request_kinds import Wait, is_write
-from ..spec import phrases
 from ..spec.commands import COMMANDS
+from ..spec.errors import ERR_WITNESS
+from ..spec.outcomes import Outcome
 from ..text import parse_address
 from .routing import Args
 
 CODES: dict[type, str] = {MovedError: "MOVED", ClusterDownError: "CLUSTERDOWN", TryAgainError: "TRYAGAIN"}
 WITNESS = "WITNESS"  # stands for the ERR with which a witness refuses a request about data
-NOT_DONE = {*CODES.values(), WITNESS}  # another replica, or this one later, can execute the request
-# First words of errors that say nothing about earlier attempts: no session, or a lower limit than elsewhere, ...
-NOT_DONE_NOW = {"NOSESSION", "request"}
-# ... or a full disk or memory (its code, or the next word if redis-py has a class for it). Space may be free later,
-# and a retry needs no memory once an earlier attempt was executed.
-NO_ROOM = {"disk", "OOM", "command"}
+_HIDDEN = CODES | {OutOfMemoryError: "OOM", NoPermissionError: "NOPERM", ClusterCrossSlotError: "CROSSSLOT"}
 POOL_FULL = "Too many connections"  # an error of redis-py, without a class in some releases: nothing was sent
-CLIENTS_FULL = phrases.CLIENTS_FULL  # the replica's answer to a new connection: nothing was read
 # These would change one connection, in a way that the others can't follow. With each: the alternative.
 OF_CONNECTION = {
     "hello": "make a client with protocol=NUMBER",
@@ -46,7 +49,7 @@ LONG_WORDS = 5000  # the reply to a MultiOp with more may be too long for a sess
 def code_of(error: redis.RedisError) -> str:
     """Return the first word of an error reply. Some releases of redis-py replace it by a class."""
     text = str(error)
-    return CODES.get(type(error)) or (WITNESS if text.startswith(phrases.WITNESS) else text.partition(" ")[0])
+    return CODES.get(type(error)) or (WITNESS if text.startswith(text_of(ERR_WITNESS)) else text.partition(" ")[0])
 
 
 def master_named(refusal: redis.RedisError) -> str:
@@ -55,9 +58,11 @@ def master_named(refusal: redis.RedisError) -> str:
     return str(parse_address(place)) if ":" in place else ""
 
 
-def says(error: BaseException, *any_of: str) -> bool:
-    """Return whether an error has one of these phrases of spec/phrases.py."""
-    return any(phrase in str(error) for phrase in any_of)
+def means(error: BaseException, any_of: Outcome) -> bool:
+    """Return whether an error of redis-py has one of these outcomes. redis-py removes ERR and some other codes."""
+    text = str(error)
+    replies = [f"-{code} {text}"] if (code := _HIDDEN.get(type(error))) else [f"-{text}", f"-ERR {text}"]
+    return any(reply_means(reply.encode(errors="replace"), any_of) for reply in replies)
 
 
 def refusal(name: str) -> redis.RedisError:
@@ -79,14 +84,9 @@ def needs_time(words: Sequence[Any]) -> bool:
     return name in SENT_ONCE
 
 
-def is_in_doubt(error: redis.RedisError) -> bool:
-    """Return whether this is the cell's word that a request may have been executed, and no script's own error."""
-    return code_of(error) == "UNKNOWN" and says(error, phrases.IN_DOUBT)
-
-
 def is_refused(error: redis.RedisError) -> bool:
     """Return whether a request has failed for lack of a right, of memory or of disk space."""
-    return isinstance(error, NoPermissionError | OutOfMemoryError) or code_of(error) in NO_ROOM
+    return isinstance(error, NoPermissionError | OutOfMemoryError) or means(error, Outcome.NO_ROOM)
 
 
 def waiting(words: list[Any], wait: Wait, ms: int) -> Callable[[], Args]:

@@ -18,14 +18,16 @@ import redis
 import redis.asyncio
 from redis.exceptions import AuthenticationError, AuthorizationError
 
+from ..codec.refusals import says
 from ..request_kinds import name_of
-from ..spec import phrases
+from ..spec.errors import ERR_MESSAGES_BEHIND
+from ..spec.outcomes import Outcome
 from .attempts import Attempt, called, run, run_async
 from .connections import COMMAND_NAME
 from .options import UNIX
 from .pushes import SocketPushes, StreamPushes, is_push
 from .replicas import SLOW_S, Replicas, Use
-from .requests import POOL_FULL, WITNESS, code_of, master_named, says
+from .requests import POOL_FULL, WITNESS, code_of, master_named, means
 from .routing import Args, Steps
 
 PAUSE_S = 0.1  # after no replica has taken the subscriptions
@@ -36,7 +38,6 @@ _RESUME = "FPL.PROXY", b"RESUME"
 _JOINING = b"subscribe", b"psubscribe", b"ssubscribe"
 _LEAVING = {b"unsubscribe": b"subscribe", b"punsubscribe": b"psubscribe", b"sunsubscribe": b"ssubscribe"}
 _OF_REPLICA = b"__redis__:invalidate", b"switch-master", b"+slave"  # ends of the channels whose messages none keeps
-_LATER = WITNESS, "CLUSTERDOWN", "TRYAGAIN"  # another replica, or this one later, can take the subscriptions
 
 
 class MessagesLost(redis.ConnectionError):
@@ -179,7 +180,7 @@ class _Subscribing:
             now, pause_s = time.monotonic(), PAUSE_S
             if refusals := [error for error in errors if isinstance(error, _Refused)]:
                 awaits_until = min(awaits_until, now + BEHIND_S, deadline)
-                if now >= awaits_until or not any(says(one, phrases.BEHIND) for one in refusals):
+                if now >= awaits_until or not any(says(one, ERR_MESSAGES_BEHIND) for one in refusals):
                     position, pause_s = b"", 0.0
             elif now >= deadline:
                 raise redis.ConnectionError(str(errors[-1])) from errors[-1]
@@ -244,7 +245,7 @@ class _Subscribing:
 
 def _is_final(error: redis.RedisError) -> bool:
     if isinstance(error, redis.ResponseError):
-        return code_of(error) not in _LATER
+        return not means(error, Outcome.LATER) and code_of(error) != WITNESS
     is_denied = isinstance(error, AuthenticationError | AuthorizationError) or str(error) == POOL_FULL
     return is_denied or not isinstance(error, redis.ConnectionError | redis.TimeoutError)
 

@@ -5,6 +5,10 @@ from collections.abc import Sequence
 OK = b"+OK\r\n"
 TYPE_NAMES = b"none", b"string", b"hash", b"set", b"list", b"zset", b"stream"  # by TYPE_NONE and so on
 SHOWN_BYTES_MAX = 128  # of a request, in an error about it
+# Words of errors that each release of Redis has, and so a cell, too.
+UNKNOWN_COMMAND, WRONG_PASSWORD = "unknown command", "invalid username-password"
+CLIENTS_FULL = "max number of clients reached"  # the answer to a new connection: nothing was read
+ERR_CLIENTS_FULL = f"-ERR {CLIENTS_FULL}\r\n".encode()
 
 
 def integer(number: int) -> bytes:

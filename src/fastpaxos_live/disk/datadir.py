@@ -20,6 +20,7 @@ import msgspec
 from xxhash import xxh64_hexdigest
 
 from ..codec.frames import value_level
+from ..peers.wording import new_flag, worded
 from ..spec.formats import FIRST_GENERATION, HEADER_BYTES
 from ..spec.levels import LEVEL_CRASHES, LEVEL_LOG_END, LEVEL_MAX, LEVEL_ORIGINS
 from ..spec.limits import GROUP_ALIGN, MEMBER_TEXT_BYTES_MAX, REPLICAS_MAX, SEGMENT_BYTES
@@ -471,7 +472,8 @@ def open_data_dir(
             if is_new := new and _is_unused(directory, identity):
                 meta, lost = _format(directory, msgspec.structs.replace(fresh, lease_us=first_wait_us)), ""
             elif new and not (reuse or _has_never_run(directory)):
-                raise DataDirError(f"data directory {directory.path} is not empty, so it can't be formatted")
+                advice = worded("", ': new="auto" works at every start')
+                raise DataDirError(f"data directory {directory.path} is not empty, so it can't be formatted{advice}")
             else:
                 meta, lost = _resume(directory, identity, fresh, may_rebuild, level_max)
             on_error.pop_all()
@@ -485,8 +487,8 @@ def _enter(directory: Directory, *, make: bool) -> None:
         directory.enter(make=make)
     except FileNotFoundError:
         raise DataDirError(
-            f"lost state: data directory {directory.path} is missing; --new makes one for a new cell, and on an empty "
-            "one a replica rebuilds from the others") from None
+            f"lost state: data directory {directory.path} is missing; {new_flag()} makes one for a new cell, and on an "
+            "empty one a replica rebuilds from the others") from None
 
 def lock(directory: Directory) -> None:
     """Lock a directory that is about to be changed. Raises DataDirError, before it adds a file to a foreign one."""
@@ -516,7 +518,7 @@ def _resume(
         if not may_rebuild:
             raise DataDirError(
                 f"lost state: data directory {directory.path} is empty, and no majority of others has the data; "
-                "--new begins a new cell")
+                f"{new_flag()} begins a new cell")
         check_owner(directory, identity)
         _begin(directory, fresh)
         return fresh, "the data directory was empty"

@@ -21,8 +21,8 @@ from ..cores import load_core
 from ..disk.datadir import DataDirError, Identity
 from ..disk.files import Directory
 from ..disk.progress import SESSION_BITS, Moment, read_moment
-from ..disk.startup import REFUSALS, Started
-from ..host.exits import Fatal, Installed, LogDiverged, Moved, MustRebuild, Removed
+from ..disk.startup import Started
+from ..host.exits import Fatal, Installed, LogDiverged, Moved, MustRebuild
 from ..host.handover import hand_over_before_stop
 from ..host.host import Host
 from ..host.limits import HostLimits
@@ -31,6 +31,7 @@ from ..host.roster import Roster, recall
 from ..interfaces import Config
 from ..peers.handshake import handshake_key
 from ..peers.seats import Membership, Seat
+from ..peers.wording import is_library
 from ..server.edge.interface import Hooks, load_edge
 from ..server.files import ReadOnlyDirectory, warn_of_copy_on_write
 from ..server.loggers import own_logger
@@ -41,7 +42,6 @@ from ..server.runtime import AsyncioRuntime
 from ..server.sockets import local_endpoints
 from ..text.hosts import is_loopback
 from ._values import Result
-from .advice import for_library
 from .arguments import LEASE, cell_of, check_arguments, lease_of, member_texts, names_of
 from .driven import Driven
 from .errors import Ended
@@ -215,7 +215,7 @@ class Log:
         if error is None:
             result.set_result(self.members())
         else:
-            result.set_exception(for_library(error))
+            result.set_exception(error)
 
     def snapshot(self) -> Snapshot:
         """Return a snapshot for the program to take, of its state after the last value that `on_value` got.
@@ -274,9 +274,6 @@ class Log:
         self._session.values.thread = self._session.waiting_barriers.thread = get_ident()
         try:
             uvloop.run(self._run())
-        except (Removed, *REFUSALS) as error:
-            for_library(error)
-            raise
         finally:
             with self._lock:
                 self._over = True
@@ -300,6 +297,7 @@ class Log:
     async def _run(self) -> None:
         me, config, new = self._me, self._config, self._new
         own_logger.set(self._logger)
+        is_library.set(True)
         self._variables = copy_context()
         directory, runtime = KeptDirectory(me.data), AsyncioRuntime(str(me.data))
         try:

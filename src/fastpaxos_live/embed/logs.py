@@ -6,8 +6,6 @@ from typing import Any
 
 import structlog
 
-from .advice import in_arguments
-
 LOGGER = "fastpaxos_live.embed"
 
 
@@ -24,6 +22,6 @@ def member_logger(name: str, name_of: Callable[[int], str | None]) -> Any:
         if "peers" in event:
             event["peers"] = [named(id) for id in event["peers"]]
         fields = "".join(f" {key}={value!r}" for key, value in event.items())
-        return ("%s: %s%s", name, in_arguments(text), in_arguments(fields)), {"exc_info": error}
+        return ("%s: %s%s", name, text, fields), {"exc_info": error}
 
     return structlog.stdlib.BoundLogger(logging.getLogger(LOGGER), [render], {})

@@ -4,6 +4,7 @@ from collections.abc import Callable
 
 from ..disk.datadir import DataDir
 from ..peers.seats import Membership, Seat, listing, membership_lines
+from ..peers.wording import worded
 from .context import Context
 from .exits import Removed, Replaced, reason_of
 from .roster import Roster
@@ -19,6 +20,10 @@ def check_member(known: Membership, data_dir: DataDir) -> None:
         raise _removal(known, data_dir)
 
 
+def _way_back() -> str:
+    return "it can join again with an empty directory " + worded("(`serve --join`)", "and join=True")
+
+
 def _removal(known: Membership, data_dir: DataDir) -> Removed:
     own, name, directory = data_dir.meta.replica_id, data_dir.meta.replica, data_dir.directory.path
     if (seat := known.named(name)) is not None:
@@ -28,14 +33,14 @@ def _removal(known: Membership, data_dir: DataDir) -> Removed:
     else:
         what = f"{name} is no member of the cell, or no longer"
     return Removed(
-        f"{what}; the members are {listing(known.present().values())}. Its files in {directory} are kept; it can join "
-        "again with an empty directory (`serve --join`)")
+        f"{what}; the members are {listing(known.present().values())}. Its files in {directory} are kept; "
+        + _way_back())
 
 
 def replaced(seat: Seat, data_dir: DataDir) -> Removed:
     return Replaced(
         f"another machine, at {seat.client}, has taken the place of {seat.name} in the cell. This one's files in "
-        f"{data_dir.directory.path} are kept; it can join again with an empty directory (`serve --join`)")
+        f"{data_dir.directory.path} are kept; {_way_back()}")
 
 
 class Following:

@@ -15,6 +15,7 @@ from ..codec.frames import members_decode
 from ..disk.transfer import Part
 from ..interfaces import Status
 from ..peers.notes import Notes
+from ..spec.errors import ERR_NO_MASTER
 from ..spec.formats import FACTS, VOTER
 from ..spec.limits import OUTAGE_BYTES_MAX
 from .context import Context
@@ -30,7 +31,7 @@ from .tolerance import PROBLEM, Assessment, Evidence, Peer, assess, coarse
 
 DRIFT_PERIODS = 5  # over which the rate of a peer's clock is measured
 STEADY_PERIODS = 2  # for which a number must hold before it is logged: an election or a restart is shorter
-NO_MASTER = b"-CLUSTERDOWN The cell has no master: "
+NO_MASTER = ERR_NO_MASTER[:-2] + b": "
 LONG_AGO = -1 << 62
 
 

@@ -13,6 +13,7 @@ from typing import NamedTuple
 from ..codec.frames import Member, members_decode, members_encode
 from ..interfaces import PeerState
 from ..peers.seats import seat_of
+from ..peers.wording import worded
 from ..spec.formats import CHANGE_ABSENT, LEARNER, REMOVED, VOTER
 from ..spec.levels import LEVEL_MEMBERS
 from ..spec.limits import MEMBER_TEXT_BYTES_MAX, REPLICAS_MAX
@@ -102,7 +103,7 @@ def next_members(present: Sequence[Member], request: Request, instance: int = 0)
     if after != before and len(after) % 2 == 0 and not request.force:
         raise Refused(
             f"{len(after)} voters tolerate no more failures than {len(after) - 1}, and need a larger majority: change "
-            "two at once, or use `member replace`; --force allows an even number")
+            f"two at once{worded(', or use `member replace`; --force', '; force=True')} allows an even number")
     return members
 
 
@@ -115,7 +116,7 @@ def _find(members: Sequence[Member], name: str, may_be_removed: bool = False) ->
     if found is None:
         raise NoSuchMember(name, [name_of(each) for each in members if each.standing != REMOVED])
     if found.standing == REMOVED and not may_be_removed:
-        raise Refused(f"{name} was removed; `member add` names it again")
+        raise Refused(f"{name} was removed; {worded('`member add`', '`add`')} names it again")
     return found
 
 
@@ -130,7 +131,8 @@ def _add(members: list[Member], text: bytes, instance: int) -> None:
     if same is not None and same.standing != REMOVED:
         if seat_of(same).text() != seat_of(new).text():
             seat = seat_of(same)
-            raise Refused(f"{seat.name} is a member already, at {seat.client}; `member move` gives it new addresses")
+            move = worded("`member move`", "`move`")
+            raise Refused(f"{seat.name} is a member already, at {seat.client}; {move} gives it new addresses")
         return
     # One record for a name. Otherwise an id is used again as late as possible: its removed process may still run.
     if same is None and new.replica > REPLICAS_MAX:
@@ -180,7 +182,8 @@ def check_majorities(
     if len(new) > 1 and not request.force:  # a wrong address cuts a replica off, and only a majority can correct it
         moved = [id for id in old & new if seat_of(present[id - 1]).peer != seat_of(wanted[id - 1]).peer]
         if text := shortfall(new, dict.fromkeys(moved, "would move") | reasons):
-            raise Refused(f"that would lose the majority: {text}; move fewer at once, or use --force")
+            force = worded("--force", "force=True")
+            raise Refused(f"that would lose the majority: {text}; move fewer at once, or use {force}")
     if request.dry_run:
         return
     if unnamed := [names[id] for id in sorted(new) if id > len(present) or present[id - 1].standing == REMOVED]:
@@ -291,10 +294,14 @@ def _check_founders(context: Context, present: Sequence[Member], wanted: Sequenc
     for seat in roster.seats.values():
         listed = roster.founders.get(seat.name, ()) if peers[seat.id].connected else ()
         if are_minority(listed, map(seat_of, after)) and not are_minority(listed, map(seat_of, present)):
+            new = worded("--new", "`new`")
+            listing_them = worded(
+                "append a [[replica]] table for each new voter to its file",
+                "restart it with a list that has the new voters")
             raise Refused(
-                f"{seat.name} runs with --new, and lists only {' and '.join(listed)}: that would be no majority, and "
-                "with empty directories would found a second cell. First add the new voters as learners, then append a "
-                "[[replica]] table for each new voter to its file, and then promote them. Or start it without --new")
+                f"{seat.name} runs with {new}, and lists only {' and '.join(listed)}: that would be no majority, and "
+                "with empty directories would found a second cell. First add the new voters as learners, then "
+                f"{listing_them}, and then promote them. Or start it without {new}")
 
 
 async def _propose(context: Context, members: list[Member]) -> None:

@@ -24,6 +24,7 @@ from typing import NamedTuple
 from msgspec.structs import replace
 
 from ..peers.seats import Seat
+from ..peers.wording import worded
 from .facts import Facts, Refused, Reign
 from .link_speed import SLOW_LINK, fast_successors
 
@@ -224,7 +225,7 @@ class _Judge:
             yield self._cause(
                 "no_majority", PROBLEM, (),
                 f"{self._name(self.own.id)} has no data and waits for {' and '.join(map(self._name, awaited))}",
-                "start all replicas: a new cell begins only when each of them runs with --new")
+                "start all replicas: a new cell begins only when each of them runs with " + worded("--new", "`new`"))
             return
         able = [id for id in self.meant if self._is_present(id) and not self._ailment(id)]
         if len(able) <= len(self.meant) // 2:

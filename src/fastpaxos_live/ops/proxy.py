@@ -13,8 +13,8 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any, NamedTuple
 
 from ..client.login import Login, Reloading, Trust
+from ..codec.reply import ERR_CLIENTS_FULL
 from ..proxy._relay import End
-from ..proxy.conversation import ERR_FULL
 from ..proxy.kinds import Words
 from ..proxy.proxy import Options, Proxy
 from ..proxy.sharing import CARRIERS_MAX
@@ -178,7 +178,7 @@ class ProxyServer:
     def _accept(self, doors: Doors, clients_max: int, sock: socket.socket, address: tuple) -> None:
         if len(self.proxy.clients) >= clients_max:
             with sock, suppress(OSError):
-                sock.send(ERR_FULL)
+                sock.send(ERR_CLIENTS_FULL)
             return None
         if sock.family != socket.AF_UNIX:
             tune(sock)

@@ -7,18 +7,19 @@ from typing import Any
 
 import redis
 
-from ..client import code_of
 from ..client.login import Login
+from ..client.requests import means
 from ..config.logged import Row, setting_named, tried_named
 from ..config.settings import BY_NAME
 from ..host.settings import FSYNC_POLICY
+from ..spec.outcomes import Outcome
 from ..text import InputError
 from . import feedback
 from .cluster.cells import Cluster, Remote
 from .errors import CommandFailed
 from .health.settings import record_in
 from .remote.query import Asker, Member, Survey, best_informed, trouble_text
-from .remote.retries import PATIENCE_S, TRANSIENT, NotYet, Waiting, retried
+from .remote.retries import PATIENCE_S, NotYet, Waiting, retried
 
 TIMEOUT_S = 15.0  # of a change, which may have to sync much
 FOLLOW_S = 5.0  # for the replicas outside the majority
@@ -50,7 +51,7 @@ class Target:
             with self._login.connect(member.client, socket_timeout=TIMEOUT_S) as connection:
                 return connection.execute_command("FPL.CONFIG", *request)
         except redis.ResponseError as error:
-            raise (NotYet if code_of(error) in TRANSIENT else CommandFailed)(f"cell {self.name}: {error}") from None
+            raise (NotYet if means(error, Outcome.TRANSIENT) else CommandFailed)(f"cell {self.name}: {error}") from None
         except redis.RedisError as error:
             raise NotYet(f"cell {self.name}: {member.name} does not answer: {trouble_text(error)}") from None
 

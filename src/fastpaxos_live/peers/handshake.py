@@ -73,6 +73,7 @@ from .refusals import Refusals
 from .seats import LINES_BYTES_MAX, Membership, Seat, listing, membership_lines, membership_of
 from .secret import Secret
 from .tokens import Tokens
+from .wording import new_flag, worded
 
 CHANNELS = 2
 NONCE_BYTES = 32
@@ -561,7 +562,7 @@ class Greeter:
         if is_outvoted or kind is Dispute.RECOVERED and not is_rival and is_found and has_same_members:
             if roster is not None:
                 roster.give_way(hello.members)
-            raise Forgotten(LOST[kind] + advice)
+            raise Forgotten(LOST[kind].format(new=new_flag()) + advice)
         self._check_settings(hello)
         if kind is Dispute.RECOVERED and hello.replica in self._seats():
             self._doubted.add(hello.replica)
@@ -572,7 +573,7 @@ class Greeter:
             raise Refused(f"{hello.name}: {RIVALS[kind]}")
         if not hello.begun and past.generation == FIRST_GENERATION and not past.founding:
             raise Refused(f"{hello.name} has a new disk, which must first adopt the generation of the cell")
-        raise Refused(f"{hello.name}: {REFUSED[kind]}")
+        raise Refused(f"{hello.name}: {REFUSED[kind].format(new=new_flag())}")
 
     def _count_rival(self, notes: Notes, hello: Hello, kind: Dispute) -> None:
         # Ends a replica that would go on as a second cell. Raises Forgotten if it has only begun to copy that.
@@ -635,8 +636,8 @@ class Greeter:
             self._blank.add(hello.replica)
         if awaited := ", ".join(self._terms.names[id - 1] for id in self.awaited()):
             raise Refused(
-                f"this replica has no data, and waits for {awaited}: a new cell begins when all its replicas were "
-                "started with --new")
+                f"this replica has no data, and waits for {awaited}: a new cell begins when all its replicas "
+                + worded("were started with --new", "run with `new`"))
 
     def _lists_same_members(self, hello: Hello) -> bool:
         # If a log has them, no configuration counts.

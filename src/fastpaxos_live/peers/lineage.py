@@ -172,7 +172,7 @@ _ODD_ONE = (
     "disk was restored from a backup without the other one: the disks that a majority of the cell shares will be used; "
     "restore all replicas with the same --generation, or empty the odd directory")
 _TWICE = (
-    "cell was founded with --new while an older one had data: empty the directories of the one that is not wanted")
+    "cell was founded with {new} while an older one had data: empty the directories of the one that is not wanted")
 
 REFUSED = {
     Dispute.RECOVERED: (
@@ -187,7 +187,7 @@ REFUSED = {
         "it was restored from another backup than this replica, or in another attempt: the restore that a majority "
         "has will be used; if there is none, restore one file on all machines"),
 }
-"""Why a replica that keeps its log refuses the peer."""
+"""Why a replica that keeps its log refuses the peer. Here and in LOST, {new} stands for `wording.new_flag`."""
 
 _CHOICE = (
     "To keep these writes, move the recovered directory away. To give them up, stop all replicas, and repeat "
@@ -210,7 +210,7 @@ LOST = {
     Dispute.RESTORED: "lost state: a majority of the cell was restored from a backup, without this disk",
     Dispute.NOT_RESTORED: (
         "lost state: this disk was restored from a backup, and a majority of the cell was not with it"),
-    Dispute.FOUNDED_EARLIER: "lost state: --new has founded this cell a second time, and the first one has its data",
+    Dispute.FOUNDED_EARLIER: "lost state: {new} has founded this cell a second time, and the first one has its data",
     Dispute.OTHER_BACKUP: (
         "lost state: a majority of the cell was restored from another backup than this disk, or in another attempt"),
 }

@@ -17,6 +17,7 @@ from typing import NamedTuple, Protocol
 from ..interfaces import Levels
 from ..spec.formats import FIRST_GENERATION
 from .lineage import LOST, REFUSED, Dispute, Lineage, dispute, is_restored
+from .wording import new_flag
 
 _U64_END = 1 << 64
 _OPTIONAL = "founding", "origin", "written_ms", "epoch"  # fields of a Past that have no line if they are 0
@@ -202,7 +203,7 @@ class Notes:
         self._generations[replica] = past.generation if votes else 0
         has_majority = [*self._generations.values()].count(past.generation) > replicas // 2
         if has_majority and (kind := self.dispute(past)) in (Dispute.RESTORED, Dispute.NOT_RESTORED):
-            raise Forgotten(LOST[kind])
+            raise Forgotten(LOST[kind].format(new=new_flag()))
 
     def may_adopt(self, past: Past) -> bool:
         """Return whether this disk would take a peer's later generation, since it has nothing to give up.
@@ -242,7 +243,7 @@ class Notes:
     def problem(self, replica: int, disk_id: int, past: Past) -> str:
         """Return why a process with this disk can't be that replica, or ""."""
         if (kind := self.dispute(past)) not in (None, Dispute.RECOVERED):
-            return REFUSED[kind]
+            return REFUSED[kind].format(new=new_flag())
         note = self.known().get(replica) if past.generation == self._generation else None
         if lost := what_is_lost(note, disk_id, past.lives, past.process):
             return f"its disk was rolled back or copied: {lost}"

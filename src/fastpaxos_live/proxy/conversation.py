@@ -23,11 +23,17 @@ from functools import partial
 from math import ceil, inf
 from typing import NamedTuple
 
-from ..codec.reply import OK
+from ..codec.reply import ERR_CLIENTS_FULL, OK
 from ..host.runtime import Runtime, Task, sleep
 from ..request_kinds import wait_of
-from ..spec import phrases
-from ..spec.errors import ERR_PROXY_TOO_LARGE, ERR_REPLY_LOST
+from ..spec.errors import (
+    ERR_IN_DOUBT,
+    ERR_NO_MASTER,
+    ERR_PROXY_TOO_LARGE,
+    ERR_REPLY_LOST,
+    ERR_TRY_AGAIN,
+)
+from ..spec.refusals import UNAUTHENTICATED
 from ..spec.rights import STRANGER_US
 from . import kinds
 from ._relay import Link, Relay, elements
@@ -43,14 +49,11 @@ PAUSE_S, PAUSE_S_MAX = 0.002, 0.1  # before the second attempt, and before later
 UNSURE_S = 2.0  # without a word from the master, after which the caches of clients are emptied
 FOREVER = 1 << 63  # replies, under CLIENT REPLY OFF
 
-UNKNOWN = f"-UNKNOWN the proxy has lost the master, it is not known {phrases.IN_DOUBT}\r\n".encode()
-NOT_SENT = f"-TRYAGAIN the proxy has lost the master, {phrases.NOTHING_DONE}\r\n".encode()
-GIVEN_UP = f"-TRYAGAIN the client hung up during an outage, {phrases.NOTHING_DONE}\r\n".encode()
-TOO_MANY_BREAKS = f"-TRYAGAIN the master was lost again and again under this, {phrases.NOTHING_DONE}\r\n".encode()
-NO_MASTER = b"-CLUSTERDOWN The cell has no master\r\n"
+UNKNOWN = ERR_IN_DOUBT % b"the proxy has lost the master"
+NOT_SENT = ERR_TRY_AGAIN % b"the proxy has lost the master"
+GIVEN_UP = ERR_TRY_AGAIN % b"the client hung up during an outage"
+TOO_MANY_BREAKS = ERR_TRY_AGAIN % b"the master was lost again and again under this"
 ERR_ONE_REDIS = b"-ERR the proxy is one plain Redis: connect without the mode for clusters or Sentinels\r\n"
-ERR_FULL = f"-ERR {phrases.CLIENTS_FULL}\r\n".encode()
-ERR_STRANGER = b"-ERR Protocol error: unauthenticated"
 INVALIDATE_ALL = b">2\r\n$10\r\ninvalidate\r\n_\r\n"
 QUEUED = b"+QUEUED\r\n"
 RESUME = [b"FPL.PROXY", b"RESUME"]
@@ -307,7 +310,7 @@ class Conversation:
         elif is_over:
             trouble.open, self.phase = None, Phase.APART
             link.attach(None)
-            self._refuse(NO_MASTER, "the cell has no master")
+            self._refuse(ERR_NO_MASTER, "the cell has no master")
 
     def look(self) -> None:
         """Look at the time, while the client is troubled or the master is silent."""
@@ -328,7 +331,7 @@ class Conversation:
         elif self.link.is_excessive() and self.link.kind() is not None:
             self.end("it has not logged in, and does not read")
         elif self.link.is_excessive():
-            self.link.client.write(ERR_STRANGER + b" bulk length\r\n")
+            self.link.client.write(UNAUTHENTICATED + b"bulk length\r\n")
             self._close("its request is too long before a login")
 
     # --- the phases
@@ -411,7 +414,7 @@ class Conversation:
         link, trouble = self.link, self._troubled()
         if (reply := self._next_reply()) is None:
             return self._wait()
-        if is_transient(reply) or reply == ERR_FULL:
+        if is_transient(reply) or reply == ERR_CLIENTS_FULL:
             raise _Broken
         if len(facts := elements(reply)) != 3 or not link.step:
             self._give_up_open()
@@ -461,7 +464,7 @@ class Conversation:
             return []
 
         def take(reply: bytes) -> bool:
-            if reply != OK and reply != ERR_FULL:
+            if reply != OK and reply != ERR_CLIENTS_FULL:
                 raise _Broken
             self.link.is_bound = self._expect(reply)
             return True
@@ -526,7 +529,7 @@ class Conversation:
     def _pass(self, reply: bytes) -> None:
         # Gives the first request its reply, and learns what that proves.
         link, state, kind = self.link, self._state, self.link.kind()
-        is_last = link.is_anonymous and not link.is_within_reply and reply.startswith(ERR_STRANGER)
+        is_last = link.is_anonymous and not link.is_within_reply and reply.startswith(UNAUTHENTICATED)
         done: list[Words] = []
         if kind == kinds.EXEC and link.has_state and reply != QUEUED:
             results, is_last = elements(reply), reply == ERR_REPLY_LOST
@@ -671,12 +674,12 @@ class Conversation:
         return _Stage(partial(self._send, *requests), take or self._expect)
 
     def _expect(self, reply: bytes) -> bool:
-        if is_transient(reply) or reply == ERR_FULL and self._has_served:
+        if is_transient(reply) or reply == ERR_CLIENTS_FULL and self._has_served:
             raise _Broken
         if reply[:1] != b"-":
             return True
         self._give_up_open()
-        if reply == ERR_FULL:
+        if reply == ERR_CLIENTS_FULL:
             self.link.client.write(reply)
         is_gap = reply.startswith(b"-NOMESSAGES")
         raise _Closed("it has missed messages" if is_gap else "its connection, login or state was refused")

@@ -1,9 +1,11 @@
 """What the proxy must know of a request: whether it may write or wait, and what its reply can tell."""
 
+from ..codec.refusals import reply_means
 from ..codec.reply import array, bulk
 from ..codec.users import command_of
 from ..spec.commands import COMMANDS, Command
 from ..spec.operations import FLAG_GET, GIVES_VALUE, KEYLESS, OP_SET, PUBLISHES, WRITES
+from ..spec.outcomes import Outcome
 from ..spec.rights import STRANGER_ARGUMENTS_MAX, STRANGER_BULK_BYTES_MAX
 
 Words = list[bytes]
@@ -81,7 +83,7 @@ RIDING = {name.encode(): _rides(command) for name, command in COMMANDS.items()} 
 
 def is_transient(reply: bytes) -> bool:
     """Return whether a request of the proxy's own may get another reply later."""
-    return reply.startswith((b"-TRYAGAIN", b"-CLUSTERDOWN", b"-UNKNOWN"))
+    return reply_means(reply, Outcome.LATER | Outcome.UNKNOWN)
 
 
 def encode(*words: bytes) -> bytes:

@@ -26,20 +26,21 @@ from random import Random
 from typing import Any
 
 from ..codec.ops import op_code, op_counts, op_database, op_decode, op_encode, op_parts
-from ..codec.refusals import limit_of
+from ..codec.refusals import NO_MEMORY, REFUSALS_BY_LIMITS, limit_of
 from ..codec.reply import array, integer, null_array
 from ..spec import operations as spec
 from ..spec.errors import (
+    ERR_BESIDE,
     ERR_BUSY_MS,
     ERR_HUGE,
     ERR_NOT_KEPT,
+    ERR_NOTHING_DONE,
     ERR_OVERSHOOT,
     ERR_RELOADING,
     ERR_SCRIPT_REPLY,
     ERR_SCRIPT_WRITES,
     ERR_SHORT_STEP,
     ERR_STOPPED,
-    REFUSALS_BY_LIMITS,
 )
 from ..spec.formats import SessionRecord, packing
 from ..spec.limits import SESSION_REPLY_BYTES_MAX, SESSIONS_AT
@@ -55,8 +56,6 @@ from .interface import (
 )
 from .listing import list_keys, merge_page
 
-ERR_BESIDE = b"-ERR nothing was done: FPL.CURSOR and FPL.STOPCHANGES can't share a transaction with a script\r\n"
-_NO_MEMORY = b"-OOM nothing was done"
 _NEEDS_LONG_STEP = b""  # in place of a reply
 
 _RECORD = packing(SessionRecord)
@@ -181,7 +180,7 @@ class Runner:
         else:  # a bug, or a lack of memory: no script may end a replica
             self._engine = None
             text = " ".join(repr(error)[:200].split()).encode(errors="replace")
-            reply = b"-ERR nothing was done: the interpreter has failed with %b\r\n" % text
+            reply = ERR_NOTHING_DONE + b": the interpreter has failed with %b\r\n" % text
         self._workspace.rewind()
         return reply
 
@@ -271,7 +270,7 @@ class Runner:
         last = workspace.stored(SESSIONS_AT, id)
         is_new = last is not None and number > _RECORD.unpack_from(last)[0]
         reply = self._atomically(self.part, inner) if is_new else b""
-        if is_new and (reply == _NEEDS_LONG_STEP or reply.startswith(_NO_MEMORY) and not workspace.has_written()):
+        if is_new and (reply == _NEEDS_LONG_STEP or reply.startswith(NO_MEMORY) and not workspace.has_written()):
             return reply  # these run again with the same number, which a kept error would answer
         if is_new and workspace.may_skip_record and not workspace.has_written():
             return reply

@@ -6,6 +6,8 @@ from collections.abc import Callable
 
 import hiredis
 
+from ..spec.errors import ERR_TRY_AGAIN
+
 
 class Loopback:
     """Implements `System.send_own` by a pair of sockets, one of which the edge serves."""
@@ -29,13 +31,13 @@ class Loopback:
         try:
             ours, theirs = socket.socketpair(type=socket.SOCK_STREAM | socket.SOCK_NONBLOCK)
         except OSError as error:
-            return f"-TRYAGAIN {error.strerror}, nothing was done".encode()
+            return ERR_TRY_AGAIN[:-2] % f"{error.strerror}".encode()
         with ours:
             try:
                 self._adopt(theirs, login)
             except OSError as error:
                 theirs.close()
-                return f"-TRYAGAIN {error}, nothing was done".encode()
+                return ERR_TRY_AGAIN[:-2] % str(error).encode()
             try:
                 await loop.sock_sendall(ours, request)
                 while parser.gets() is False:

@@ -18,6 +18,7 @@ import structlog
 import uvloop
 from msgspec import structs
 
+from ..codec.reply import ERR_CLIENTS_FULL
 from ..config.cell import CellConfig, ReplicaConfig, cell_terms, replica_config
 from ..config.environment import TRUSTS_CLOCK, misspelled_variables
 from ..config.logged import MAXMEMORY, evicts
@@ -89,7 +90,6 @@ PROGRESS_S = 2.0  # a longer replay logs its progress at this interval
 TICK_S = 0.05  # between two polls for changes in the cell, while there are any
 _IDLE_TICK_S = 0.5  # while the edge reports none, and no signal arrives
 _FILES_POLL_S = 1.0  # between two looks at the certificates
-CLIENTS_FULL = b"-ERR max number of clients reached\r\n"
 NAMES: list[object] = list(range(1, REPLICAS_MAX + 1))  # for the log, by id - 1
 _LOST_ADVICE = (
     "; if the cell has other replicas, list them in the file, and this one rebuilds; "
@@ -607,7 +607,7 @@ class Process:
         self.service.counters.rejected += 1
         self.service.counters.refusals.add("clients", self.host.runtime.now())
         try:
-            sock.send(CLIENTS_FULL if session is None else session.encrypt(CLIENTS_FULL) + session.goodbye())
+            sock.send(ERR_CLIENTS_FULL if session is None else session.encrypt(ERR_CLIENTS_FULL) + session.goodbye())
         except OSError:
             pass  # the client is gone already
         self.edge.linger.add(sock.detach(), REFUSAL_S)

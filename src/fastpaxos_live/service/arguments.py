@@ -4,15 +4,15 @@ from collections.abc import Callable
 
 from ..codec.glob import Glob
 from ..codec.integer import INTEGER_MAX
-from ..spec.errors import ERR_ATTRIBUTE, ERR_CLIENT_NAME, ERR_NAME_PATTERN
+from ..spec import errors
 from ..spec.limits import NAME_PATTERN_BYTES_MAX
 from .reply import CommandError
 
 Args = list[bytes]
 """A request, from the command's name on."""
 
-BAD_INTEGER = "ERR value is not an integer or out of range"
-SYNTAX = "ERR syntax error"
+BAD_INTEGER = errors.ERR_INTEGER[1:-2].decode()
+SYNTAX = errors.ERR_SYNTAX[1:-2].decode()
 INTEGER_BYTES_MAX = 20
 NAME_BYTES = bytes(range(33, 127))
 NAME_BYTES_MAX = 1024  # of a client, its library or its version: all three appear in every CLIENT LIST
@@ -45,11 +45,11 @@ def parse_timeout_ms(argument: bytes, wall_ms: int = 0) -> int:
     """Parse a timeout that begins at the time `wall_ms`. Raises CommandError."""
     ms = parse_integer(argument)
     if ms is None:
-        raise CommandError("ERR timeout is not an integer or out of range")
+        raise CommandError.of(errors.ERR_TIMEOUT_INTEGER)
     if ms < 0:
-        raise CommandError("ERR timeout is negative")
+        raise CommandError.of(errors.ERR_TIMEOUT_NEGATIVE)
     if ms + wall_ms > INTEGER_MAX:
-        raise CommandError("ERR timeout is out of range")
+        raise CommandError.of(errors.ERR_TIMEOUT_RANGE)
     return ms
 
 
@@ -59,13 +59,13 @@ def parse_name(argument: bytes, what: str) -> str:
         raise CommandError(f"ERR {what} cannot contain spaces, newlines or special characters.")
     if len(argument) > NAME_BYTES_MAX:
         if what.endswith("names"):
-            raise CommandError.of(ERR_CLIENT_NAME % NAME_BYTES_MAX)
-        raise CommandError.of(ERR_ATTRIBUTE % (what.encode(), NAME_BYTES_MAX))
+            raise CommandError.of(errors.ERR_CLIENT_NAME % NAME_BYTES_MAX)
+        raise CommandError.of(errors.ERR_ATTRIBUTE % (what.encode(), NAME_BYTES_MAX))
     return argument.decode()
 
 
 def matcher(pattern: bytes) -> Callable[[bytes], bool]:
     """Return a function that compares a lower-case name with a pattern in any case. Raises CommandError."""
     if len(pattern) > NAME_PATTERN_BYTES_MAX:
-        raise CommandError.of(ERR_NAME_PATTERN % NAME_PATTERN_BYTES_MAX)
+        raise CommandError.of(errors.ERR_NAME_PATTERN % NAME_PATTERN_BYTES_MAX)
     return Glob(pattern.lower()).matches

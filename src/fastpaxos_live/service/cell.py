@@ -2,7 +2,7 @@
 
 from ..config.cell import CellConfig
 from ..interfaces import ReplicaDriver
-from ..spec.errors import ERR_LEVEL
+from ..spec.errors import ERR_LEVEL, ERR_NO_MASTER
 from ..spec.levels import LEVEL_MIN
 from .clients import Client
 from .readiness import Readiness
@@ -81,4 +81,4 @@ class Cell:
         if self._knows_level(level):
             return ERR_LEVEL[1:-2].decode()
         has_master = self._replica.status()["master"]
-        return "TRYAGAIN This replica is catching up" if has_master else "CLUSTERDOWN The cell has no master"
+        return "TRYAGAIN This replica is catching up" if has_master else ERR_NO_MASTER[1:-2].decode()

@@ -4,6 +4,7 @@ from contextlib import suppress
 from functools import partial
 
 from ..interfaces import ReplicaDriver
+from ..spec.errors import ERR_IN_DOUBT, ERR_TRY_AGAIN
 from ..spec.types.blocking import UNBLOCK_ERROR, UNBLOCK_TIMEOUT
 from .cell import Cell
 from .clients import ID_STEP, Clients
@@ -40,9 +41,10 @@ class ClientControl:
         try:
             answer = await self._peers.ask(id % ID_STEP, action, id, PATIENCE_S)
         except Unreachable:
-            raise CommandError(f"TRYAGAIN that id is one of {name}, which can't be reached, nothing was done") from None
+            reason = f"that id is one of {name}, which can't be reached"
+            raise CommandError.of(ERR_TRY_AGAIN % reason.encode()) from None
         if answer is None:
-            raise CommandError(f"UNKNOWN {name} does not answer, it is not known whether this was done")
+            raise CommandError.of(ERR_IN_DOUBT % f"{name} does not answer".encode())
         return answer.kind == DONE
 
     def _respond(self, action: int, id: int) -> Answer:

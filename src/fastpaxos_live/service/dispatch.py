@@ -12,7 +12,7 @@ from ..codec.reply import unknown
 from ..host.runtime import Runtime, Task
 from ..interfaces import TAPPED, ReplicaDriver
 from ..spec.commands import COMMANDS, Command
-from ..spec.errors import ERR_SCRIPT_ARITY, ERR_SCRIPT_BARRED, ERR_SCRIPT_DENIED, ERR_SCRIPT_UNKNOWN
+from ..spec.errors import ERR_ALONE, ERR_SCRIPT_ARITY, ERR_SCRIPT_BARRED, ERR_SCRIPT_DENIED, ERR_SCRIPT_UNKNOWN
 from ..spec.limits import SCRIPTED
 from .arguments import Args, text
 from .audit import Audit
@@ -36,7 +36,7 @@ Handler = Callable[[Request], object]
 Reply = tuple[bytes, bool, bool]
 """What `Replica.answer` takes: the bytes, whether the connection ends, and whether an open transaction fails."""
 
-NOT_WITH_WATCH = "ERR Command not allowed inside a transaction with watched keys: send it before MULTI"
+NOT_WITH_WATCH = ERR_ALONE[1:-2].decode() + " with watched keys: send it before MULTI"
 _ON_CONNECTIONS = ("readonly", "readwrite")  # a script has no connection
 _ATTRIBUTES = str.maketrans("|-.", "___")
 

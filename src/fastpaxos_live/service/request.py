@@ -13,6 +13,7 @@ from typing import Any, TypeVar, cast
 
 from ..host.pushes.audience import STEP_NAMES
 from ..host.runtime import Runtime, Task, sleep
+from ..spec.errors import ERR_ALONE
 from ..spec.limits import SCRIPTED
 from .arguments import Args
 from .clients import Client
@@ -120,7 +121,7 @@ class Request:
     def refuse_in_transaction(self) -> None:
         """Raise NotQueued within a transaction, for a request that would take effect now and not at EXEC."""
         if self.in_transaction:
-            raise NotQueued("ERR Command not allowed inside a transaction")
+            raise NotQueued.of(ERR_ALONE)
 
     def answer(self, value: object) -> None:
         """Reply now, for a handler that returns LATER. `value` is what a handler would return or raise."""

@@ -7,6 +7,8 @@ no part of a level. Whether the error of an operation is a refusal is one, since
 
 from typing import NamedTuple
 
+from .outcomes import Outcome, error
+
 
 class Limit(NamedTuple):
     """A limit, or several that an operator treats alike."""
@@ -80,7 +82,12 @@ TEMPLATES: dict[bytes, int] = {}
 """The number of the limit for each error that errors.py and types/ declare. Advice or a script's name may follow."""
 
 
-def refusal(limit: str, error: bytes) -> bytes:
+def refusal(limit: str, text: bytes, outcome: Outcome = Outcome.FINAL) -> bytes:
     """Declare and return the error of a limit. In it, %d stands for a number, and %b for a word."""
-    TEMPLATES[error.removesuffix(b"\r\n")] = NUMBERS[limit]
-    return error
+    TEMPLATES[text.removesuffix(b"\r\n")] = NUMBERS[limit]
+    return error(text, outcome) if outcome else text
+
+
+# The parsers of both cores complete these words of Redis.
+refusal("arguments", b"-ERR Protocol error: too big ")
+UNAUTHENTICATED = refusal("unauthenticated", b"-ERR Protocol error: unauthenticated ")

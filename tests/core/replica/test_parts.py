@@ -7,7 +7,8 @@ from tests.core.replica.test_transactions import FORWARD, agree
 from tests.kit.hand import CELL_ID, Cell, frames_of
 
 from fastpaxos_live.codec.frames import frame_encode
-from fastpaxos_live.reference.replica.replies import CUT_OFF, ERR_UNKNOWN
+from fastpaxos_live.reference.replica.replies import CUT_OFF
+from fastpaxos_live.spec.errors import ERR_UNKNOWN
 from fastpaxos_live.spec.formats import STREAM_DATA, STREAM_RECORD_BYTES
 from fastpaxos_live.spec.limits import REPLIES_BYTES_MAX as PART
 from fastpaxos_live.testing import request

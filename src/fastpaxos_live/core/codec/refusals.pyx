@@ -3,13 +3,6 @@
 cdef enum:
     LIMITS_MAX = 32       # a set of their numbers fits a word
     TEMPLATES_MAX = 128
-    ABORTED_BYTES = 44    # of ABORTED
-
-cdef extern from *:
-    """
-    #define ABORTED "EXECABORT Transaction discarded because of: "
-    """
-    const char *ABORTED
 
 cdef struct Refusals:  # spec/refusals.py
     uint32_t count
@@ -58,8 +51,8 @@ cdef uint8_t refusal_limit_of(const char *error, size_t size) noexcept nogil:
     cdef const char *end = error + size
     cdef const char *space
     cdef uint32_t i
-    if size > ABORTED_BYTES and memcmp(text, ABORTED, ABORTED_BYTES) == 0:
-        text += ABORTED_BYTES
+    if size > strlen(REPLY_ERR_DISCARDED) and memcmp(error, REPLY_ERR_DISCARDED, strlen(REPLY_ERR_DISCARDED)) == 0:
+        text = error + strlen(REPLY_ERR_DISCARDED)
     space = <const char *>memchr(text, c' ', <size_t>(end - text))
     for i in range(refusal_table.count if space != NULL and space + 1 < end else 0):
         if refusal_table.initials[i] in (space[1], c'%') and refusal_fits(text, end, refusal_table.templates[i]):

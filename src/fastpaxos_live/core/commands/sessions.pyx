@@ -42,11 +42,11 @@ cdef int resp_session(const RespRequest *q, const RespCommand *row) noexcept nog
         return kind   # replica/transaction.pyx encloses a transaction
     if kind > RESP_REPLY:
         q.op.end = q.op.start + before
-        return resp_error(q, b"this command is not allowed in FPL.SESSION")
+        return resp_error(q, REPLY_ERR_NOT_IN_SESSION)
     inner = q.op.data + q.op.start + before
     if BLOCKS[db_op_code(inner)] and kind == RESP_WRITE and not db_repeatable(inner):   # a try can't run on the copies
         q.op.end = q.op.start + before
-        return resp_error(q, b"reads of idle times are not allowed in a write of FPL.SESSION that may block")
+        return resp_error(q, REPLY_ERR_IDLE_IN_SESSION)
     if db_needs_session(inner):
         db_enclose(q.op, before, resp_text(q, 1), resp_size(q, 1), number, q.resp, is_once)
     return RESP_NEWER   # the operation in it decides

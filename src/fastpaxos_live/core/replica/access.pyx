@@ -425,7 +425,7 @@ cdef void access_refuse(ReplicaState *replica, Client *c, int reason, bint is_ex
     cdef bint in_multi = (is_exec and c.request.kind != RESP_EXEC) or c.transaction != TRANSACTION_OUTSIDE
     cdef Denial denial
     if c.peer and not replica_serving(replica):
-        error = ERR_NOT_DONE[MASTER_CHANGED]   # its users may be older than those of the other replica
+        error = REPLY_ERR_NOT_DONE[MASTER_CHANGED]   # its users may be older than those of the other replica
     elif reason == DENIED_LOGIN:
         error = REPLY_ERR_USERS_UNKNOWN if c.login == LOGIN_UNNAMED else REPLY_ERR_NO_AUTH
     elif reason == DENIED_COST:
@@ -443,7 +443,7 @@ cdef void access_refuse(ReplicaState *replica, Client *c, int reason, bint is_ex
         return
     transaction_leave(c)
     if memcmp(error, <const char *>b"-TRYAGAIN", 9):
-        snprintf(aborted, sizeof(aborted), b"-EXECABORT Transaction discarded because of: %s", error + 1)
+        snprintf(aborted, sizeof(aborted), b"%s%s", REPLY_ERR_DISCARDED, error + 1)
         error = aborted
     client_answer(c, RESP_UNWATCH, error)
 

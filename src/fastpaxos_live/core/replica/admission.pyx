@@ -52,8 +52,6 @@ cdef enum:
     MOVED_BYTES = 320    # buffer size for a -MOVED reply
     IDLE_US = 1_000_000  # interval between two checks for idle clients
 
-cdef const char *ERR_NO_MASTER = b"-CLUSTERDOWN The cell has no master\r\n"
-
 
 # 1. After parsing.
 cdef inline bint admit_request(const ReplicaState *replica, Client *c, bint oversized) noexcept nogil:
@@ -66,11 +64,7 @@ cdef inline bint admit_request(const ReplicaState *replica, Client *c, bint over
 
 cdef bint admit_skipped(Client *c) noexcept nogil:
     cdef char text[256]
-    snprintf(
-        text, sizeof(text),
-        b"-ERR request too large: at most %llu bytes an argument and %llu in all, which [limits] value_bytes_max "
-        b"and request_bytes_max set\r\n",
-        <unsigned long long>c.parser.value_bytes_max, <unsigned long long>c.parser.request_bytes_max)
+    snprintf(text, sizeof(text), REPLY_ERR_TOO_LARGE, <int>c.parser.value_bytes_max, <int>c.parser.request_bytes_max)
     return client_reject(c, text)
 
 
@@ -149,7 +143,7 @@ cdef bint replica_route(ReplicaState *replica, Client *c) noexcept nogil:
     if not connection_pass(c):
         return False
     if c.peer and not log_opening(&replica.log):
-        return replica_refuse(replica, c, ERR_NOT_DONE[MASTER_CHANGED])
+        return replica_refuse(replica, c, REPLY_ERR_NOT_DONE[MASTER_CHANGED])
     # A witness can't forward: failover marks and pushes need the writes to be applied at the forwarding replica.
     if db_unlikely(log_is_witness(&replica.log)):
         return replica_refuse_as_witness(replica, c)
@@ -172,7 +166,7 @@ cdef bint replica_refuse_as_witness(ReplicaState *replica, Client *c) noexcept n
 cdef bint replica_wait_for_master(ReplicaState *replica, Client *c) noexcept nogil:
     cdef bint is_late = replica.masterless != 0 and replica.now - replica.masterless > replica.settings.wait_master_us
     if is_late or deadline_is_cut_short(replica, c, replica.deadlines.heard_at):
-        return replica_refuse(replica, c, <const char *>replica.outage if replica.outage[0] else ERR_NO_MASTER)
+        return replica_refuse(replica, c, <const char *>replica.outage if replica.outage[0] else REPLY_ERR_NO_MASTER)
     return request_park(replica, c, WAITS_TURN)
 
 
@@ -630,7 +624,7 @@ cdef const char *replica_overdue_error(ReplicaState *replica, const Client *c) n
         return REPLY_ERR_NO_LONG_STEP
     if replica_is_stuck(replica):
         # A stalled log is the first reason to name, since slot moves and eviction wait for the log, too.
-        return ERR_NOT_DONE[deadline_reason_for(replica, c)]
+        return REPLY_ERR_NOT_DONE[deadline_reason_for(replica, c)]
     if replica.clustering.is_alert:
         return REPLY_ERR_STILL_MOVING
     if replica_is_over_memory(replica) and not replica_is_memory_full(replica):
@@ -677,7 +671,7 @@ cdef void replica_end_unread(ReplicaState *replica, Client *c) noexcept nogil:
         client_fail_unknown(replica, c, NOT_READ)
     else:
         if c.sending == SENDING_FREE:
-            client_write_text(c, ERR_NOT_DONE[NOT_READ])
+            client_write_text(c, REPLY_ERR_NOT_DONE[NOT_READ])
         replica_close(replica, c, NOT_READ)
     client_drop_requests(c)
     client_account(replica, c)

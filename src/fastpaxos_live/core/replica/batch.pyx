@@ -444,7 +444,7 @@ cdef void replica_apply_with_hooks(ReplicaState *replica, const char *value, siz
         elif not replica_serving(replica) and (
             hook.kind == LATE_READ_HOOK or db_op_has(b.extra.data + hook.offset, PUBLISHES)
         ):
-            client_write_text(c, ERR_NOT_DONE[MASTER_CHANGED])   # another master may have newer values or messages
+            client_write_text(c, REPLY_ERR_NOT_DONE[MASTER_CHANGED])  # a new master may have newer values or messages
         else:   # a late read's reply is held for a check of the lease, which may have ended
             replica_answer_read(
                 replica, c, hook.command, b.extra.data + hook.offset, hook.size, replica.time_ms,
@@ -506,7 +506,7 @@ cdef inline const char *hook_error(
     if hook.kind == LITERAL_HOOK:
         size[0] = hook.size
         return b.extra.data + hook.offset
-    text = replica_disk_error(replica) if reason == DISK_FULL else ERR_NOT_DONE[reason]
+    text = replica_disk_error(replica) if reason == DISK_FULL else REPLY_ERR_NOT_DONE[reason]
     size[0] = strlen(text)
     return text
 

@@ -94,7 +94,7 @@ cdef bint watcher_visit(ReplicaState *replica, Watcher *w) noexcept nogil:
     cdef const Feed *feed = &replica.dbs.shared.feed
     cdef bint is_behind = position_is_before(feed_end(feed), w.position)
     if replica.stopping:
-        return watcher_refuse(replica, w, ERR_STOPPING)
+        return watcher_refuse(replica, w, REPLY_ERR_STOPPING)
     # A history that is yet to begin here can't be older than the log time.
     if w.history != feed.history and (not is_behind or w.history < replica.dbs.shared.time_ms):
         return watcher_refuse(replica, w, REPLY_ERR_NO_HISTORY)
@@ -111,7 +111,7 @@ cdef bint watcher_visit(ReplicaState *replica, Watcher *w) noexcept nogil:
             all.due_at = 0
             return False
         if replica.stranding.is_stranded:
-            return watcher_refuse(replica, w, ERR_NO_MASTER if replica.masterless else REPLY_ERR_STRANDED)
+            return watcher_refuse(replica, w, REPLY_ERR_NO_MASTER if replica.masterless else REPLY_ERR_STRANDED)
         if watcher_waits(replica, w, w.block_us):
             return False
     watcher_reply(replica, w)

@@ -413,7 +413,7 @@ cdef void forward_end(ReplicaState *replica, Client *c, int reason) noexcept nog
             if reply.size:
                 client_write(c, reply.at, reply.size)
             else:
-                client_write_text(c, ERR_NOT_DONE[reason])
+                client_write_text(c, REPLY_ERR_NOT_DONE[reason])
             unanswered_release(&c.stream, 1)
         client_touch(replica, c)
         client_resume(replica, c)

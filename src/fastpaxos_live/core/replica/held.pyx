@@ -136,7 +136,7 @@ cdef inline void held_let_go(ReplicaState *replica, Client *c) noexcept nogil:
 
 
 cdef void held_withdraw(ReplicaState *replica, Client *c, int reason) noexcept nogil:
-    cdef const char *error = ERR_NOT_DONE[reason]
+    cdef const char *error = REPLY_ERR_NOT_DONE[reason]
     debug_expect(c.sending == SENDING_HELD, b"only a held reply can be withdrawn")
     if not c.can_withdraw or c.hearing != HEARING_ALL or c.is_bound:
         replica_end(replica, c, (reason != MASTER_CHANGED or c.writes > 0) and connection_hears(c), reason, False)

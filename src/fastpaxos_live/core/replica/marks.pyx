@@ -158,7 +158,7 @@ cdef void marks_answer_unmarked(ReplicaState *replica, Client *c, size_t used) n
     elif kept.kind == KEPT_TESTED:
         reply_null_array(&f.own, c.resp)
     elif not kept.read_size or f.has_new_users or not marks_afford(replica, read, used):
-        reply_text(&f.own, ERR_NOT_DONE[MASTER_CHANGED])
+        reply_text(&f.own, REPLY_ERR_NOT_DONE[MASTER_CHANGED])
     else:
         db_run(&replica.dbs, read, replica.time_ms, c.resp, &f.own)
 

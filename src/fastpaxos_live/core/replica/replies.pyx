@@ -15,24 +15,6 @@ cdef enum:     # why a request has no result
     GIVEN_UP   # only the replica of the client knows that
     DISK_FULL  # the outcome is always known
 
-cdef extern from *:
-    """
-    #define NOT_DONE(reason) "-TRYAGAIN " reason ", nothing was done\\r\\n"
-    #define UNKNOWN(reason) "-UNKNOWN " reason ", it is not known whether this was done\\r\\n"
-    #define ERRORS(text) { \\
-        text("the master changed"), text("no majority answered within write_timeout_ms"), \\
-        text("the connection to the master broke"), text("the replies were not taken"), \\
-        text("the replica has closed this connection"), text("this replica hears no majority"), \\
-        text("the log does not advance"), text("the client hung up during an outage")}
-    static const char *const ERR_NOT_DONE[] = ERRORS(NOT_DONE);
-    static const char *const ERR_UNKNOWN[] = ERRORS(UNKNOWN);
-    """
-    const char **ERR_NOT_DONE
-    const char **ERR_UNKNOWN
-
-cdef const char *ERR_DISK_FULL = b"-ERR disk full, nothing was done\r\n"
-cdef const char *ERR_DISK_LOST = b"-ERR disk lost, nothing was done\r\n"
-
 
 # Writing replies.
 cdef inline Buf *client_begin_reply(Client *c) noexcept nogil:
@@ -47,7 +29,7 @@ cdef inline Buf *client_begin_reply(Client *c) noexcept nogil:
 
 cdef inline const char *replica_disk_error(const ReplicaState *replica) noexcept nogil:
     # Return the reply to a request that the log can't take.
-    return ERR_DISK_LOST if replica.is_disk_lost else ERR_DISK_FULL
+    return REPLY_ERR_DISK_LOST if replica.is_disk_lost else REPLY_ERR_DISK_FULL
 
 
 cdef inline void client_write_last(Client *c, const char *reply, size_t size) noexcept nogil:
@@ -353,6 +335,6 @@ cdef void client_tell(Client *c) noexcept nogil:
     cdef uint32_t untried = 0 if c.unknowns_owed > count else c.untried
     c.unknowns_owed -= count
     for _ in range(count):
-        client_write_last(c, ERR_UNKNOWN[c.told_reason], strlen(ERR_UNKNOWN[c.told_reason]))
+        client_write_last(c, REPLY_ERR_UNKNOWN[c.told_reason], strlen(REPLY_ERR_UNKNOWN[c.told_reason]))
     for _ in range(untried):
-        client_write_last(c, ERR_NOT_DONE[c.told_reason], strlen(ERR_NOT_DONE[c.told_reason]))
+        client_write_last(c, REPLY_ERR_NOT_DONE[c.told_reason], strlen(REPLY_ERR_NOT_DONE[c.told_reason]))

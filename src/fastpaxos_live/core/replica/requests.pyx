@@ -16,8 +16,6 @@ cdef enum Parsing:
     PARSED
     SKIPPED   # a proxy's STEP, or a request behind a cut
 
-cdef const char *ERR_NOT_HERE = b"-ERR this command is not forwarded\r\n"
-
 
 cdef void replica_run(ReplicaState *replica, Client *c) noexcept nogil:
     # Execute a client's requests until all are done, one has to wait, or the turn's work budget is spent.
@@ -302,7 +300,7 @@ cdef bint request_submit(ReplicaState *replica, Client *c) noexcept nogil:
     cdef LevelVerdict verdict = LEVEL_PASSED_ON
     debug_expect(c.request.kind <= RESP_WRITE or c.request.kind == RESP_WATCH, b"only requests on data are submitted")
     if deadline_is_doubted(replica, c) and (c.request.kind == RESP_WRITE or db_op_has(request_op(c), PUBLISHES)):
-        return request_refuse(replica, c, ERR_NOT_DONE[GIVEN_UP]) if c.has_hung_up else replica_wait(replica, c)
+        return request_refuse(replica, c, REPLY_ERR_NOT_DONE[GIVEN_UP]) if c.has_hung_up else replica_wait(replica, c)
     if c.request.needs & NEEDS_LEVEL:
         if db_op_level(request_op(c)) <= log_level_served(&replica.log):
             c.request.needs &= ~NEEDS_LEVEL   # a cell's level never falls
@@ -410,7 +408,7 @@ cdef bint transaction_exec_for_outcome(ReplicaState *replica, Client *c) noexcep
 cdef bint request_call(ReplicaState *replica, Client *c) noexcept nogil:
     debug_expect(c.request.kind == RESP_CALL or c.queue.is_withheld, b"the host answers only calls")
     if c.peer:
-        return replica_reply(replica, c, ERR_NOT_HERE, strlen(ERR_NOT_HERE))
+        return replica_reply(replica, c, REPLY_ERR_NOT_HERE, strlen(REPLY_ERR_NOT_HERE))
     if not connection_call(c):
         return False
     if client_is_reset(c):

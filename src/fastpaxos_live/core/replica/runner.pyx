@@ -84,7 +84,7 @@ cdef bytes runner_session(Workspace workspace, const char *op):
     last = workspace.stored(SESSIONS_AT, item.key[:item.key_size])
     is_new = last is not None and db_op_arg(op) > <int64_t>xx_u64(<const char *>last)
     reply = runner_run(workspace, item.value) if is_new else b""
-    if is_new and (not reply or (reply.startswith(b"-OOM nothing was done") and not workspace.has_written())):
+    if is_new and (not reply or (reply.startswith(workspace.no_memory) and not workspace.has_written())):
         return reply
     if is_new and workspace.may_skip_record and not workspace.has_written():
         return reply

@@ -88,7 +88,7 @@ cdef struct ReplicaState:
     uint64_t admitted_at                   # when a request last got into the open batch
     uint64_t masterless                    # since when no master is known; 0: one is known
     bint is_disk_lost                      # the log lacks files, and not space
-    char outage[OUTAGE_BYTES_MAX]          # the driver's error in place of ERR_NO_MASTER; empty: none
+    char outage[OUTAGE_BYTES_MAX]          # the driver's error in place of REPLY_ERR_NO_MASTER; empty: none
     uint64_t idle_us                       # how long a client may be idle; 0: forever
     uint64_t idle_at                       # when to check that next
     bint is_dismissing                     # some clients may be dismissed

@@ -1,8 +1,6 @@
 # A replica that is about to stop: it takes no more requests about data, and counts what it still owes. host/drain.py
 # has the course of a stop.
 
-cdef const char *ERR_STOPPING = b"-TRYAGAIN this replica is stopping, nothing was done\r\n"
-
 cdef struct Backlog:  # see interfaces.Backlog
     uint32_t taken    # connections that wait for an outcome
     uint32_t unsent   # other connections with something to answer or to send
@@ -13,7 +11,7 @@ cdef bint replica_refuse_stopping(ReplicaState *replica, Client *c) noexcept nog
     # reads no error, learn of the stop from the end of their connections; blocking.pyx closes those of waiters.
     debug_expect(replica.stopping, b"only a replica that stops refuses all requests")
     if not (c.ignores_replies or c.is_bound) or c.waiter != NULL:
-        return replica_refuse(replica, c, ERR_NOT_DONE[MASTER_CHANGED] if c.peer else ERR_STOPPING)
+        return replica_refuse(replica, c, REPLY_ERR_NOT_DONE[MASTER_CHANGED] if c.peer else REPLY_ERR_STOPPING)
     if connection_quiet(c):   # else its replies give it a turn
         replica_close(replica, c, CLOSED)
     return False

@@ -14,14 +14,6 @@
 # a hand-over (handover.pyx).
 
 cdef const char *QUEUED = b"+QUEUED\r\n"
-cdef const char *ERR_NESTED = b"-ERR MULTI calls can not be nested\r\n"
-cdef const char *ERR_WATCH = b"-ERR WATCH inside MULTI is not allowed\r\n"
-cdef const char *ERR_ALONE = b"-ERR Command not allowed inside a transaction\r\n"
-cdef const char *ERR_ABORTED = b"-EXECABORT Transaction discarded because of previous errors.\r\n"
-cdef const char *ERR_EXEC = b"-ERR EXEC without MULTI\r\n"
-cdef const char *ERR_EXEC_ARITY = (
-    b"-EXECABORT Transaction discarded because of: wrong number of arguments for 'exec' command\r\n")
-cdef const char *ERR_DISCARD = b"-ERR DISCARD without MULTI\r\n"
 
 
 # Requests, as they come.
@@ -32,28 +24,28 @@ cdef bint transaction_take(ReplicaState *replica, Client *c) noexcept nogil:
     if inside and not admit_queued(replica, c):
         return False
     if inside and not c.request.command and transaction_is_barred(c):
-        return client_reject(c, ERR_ALONE)
+        return client_reject(c, REPLY_ERR_ALONE)
     if c.request.kind == RESP_EXEC:
         transaction_exec(c)
     elif c.request.kind == RESP_MULTI:
-        client_answer(c, RESP_REPLY, ERR_NESTED if inside else REPLY_OK)
+        client_answer(c, RESP_REPLY, REPLY_ERR_NESTED if inside else REPLY_OK)
         if not inside:
             connection_multi(c)
             c.queue.home = c.database
             queue_open(&c.queue)
     elif c.request.kind == RESP_DISCARD:
-        client_answer(c, RESP_UNWATCH if inside else RESP_REPLY, REPLY_OK if inside else ERR_DISCARD)
+        client_answer(c, RESP_UNWATCH if inside else RESP_REPLY, REPLY_OK if inside else REPLY_ERR_DISCARD)
         transaction_leave(c)
     elif c.request.kind == RESP_UNWATCH and not inside:
         client_answer(c, RESP_UNWATCH, REPLY_OK)
     elif c.request.kind == RESP_WATCH:
         if inside:
-            client_answer(c, RESP_REPLY, ERR_WATCH)
+            client_answer(c, RESP_REPLY, REPLY_ERR_WATCH)
     elif c.request.kind == RESP_CALL:
         if client_is_reset(c):
             transaction_leave(c)
         elif c.request.command and resp_commands[c.request.command - 1].flags:
-            return client_reject(c, ERR_ALONE)
+            return client_reject(c, REPLY_ERR_ALONE)
     elif client_is_malformed(c):
         transaction_abort(c)
     else:
@@ -135,7 +127,7 @@ cdef bint transaction_queue(ReplicaState *replica, Client *c) noexcept nogil:
     elif replica_moved(replica, c, moved):
         return client_reject(c, moved)
     elif not PARTS[db_op_code(request_op(c))]:
-        return client_reject(c, ERR_ALONE)
+        return client_reject(c, REPLY_ERR_ALONE)
     elif c.transaction == TRANSACTION_QUEUEING:
         buf_add(&c.queue.op, c.request.data.data + c.request.data.start, request_size(c))
         c.queue.keys += db_op_keys(c.request.data.data + c.request.data.start)
@@ -179,13 +171,13 @@ cdef void transaction_exec(Client *c) noexcept nogil:
         return
     transaction_leave(c)
     if c.parser.argc > 1 and not in_session:   # Redis reports this even without MULTI
-        client_answer(c, RESP_UNWATCH, ERR_EXEC_ARITY)
+        client_answer(c, RESP_UNWATCH, REPLY_ERR_EXEC_ARITY)
     elif at == TRANSACTION_OUTSIDE:
-        client_answer(c, RESP_REPLY, ERR_EXEC)
+        client_answer(c, RESP_REPLY, REPLY_ERR_EXEC)
     elif at == TRANSACTION_QUEUEING:   # its late notes, or its SELECT, need more than the reply
         client_answer(c, RESP_UNWATCH, REPLY_ERR_SESSION_LATE)
     else:
-        client_answer(c, RESP_UNWATCH, ERR_ABORTED)
+        client_answer(c, RESP_UNWATCH, REPLY_ERR_ABORTED)
 
 
 cdef void transaction_enclose(Client *c) noexcept nogil:

@@ -129,7 +129,7 @@ cdef class Workspace:
     cdef set called                         # `Runner.called`
     cdef bytes digest                       # of the libraries with these functions
     cdef uint64_t run_ns, step_ns           # the cost of a script's run, and of each step
-    cdef tuple refusals                     # REFUSALS_BY_LIMITS
+    cdef tuple refusals, no_memory          # REFUSALS_BY_LIMITS, NO_MEMORY
     cdef uint64_t long_times                # a long step may count this many times its time
     cdef uint8_t is_barred[RESP_ROWS + 1]   # by command: its flags have "noscript"
     cdef readonly uint64_t time_ms          # of the batch
@@ -182,11 +182,11 @@ cdef class Workspace:
         buf_trim(&self.reply, keep)
 
     cdef int load(self) except -1:
+        from .codec.refusals import NO_MEMORY, REFUSALS_BY_LIMITS
         from .scripts.lua.limits import RUN_NS, STEP_NS
         from .scripts.runner import Runner
         from .spec.commands import COMMANDS
-        from .spec.errors import REFUSALS_BY_LIMITS
-        self.refusals = REFUSALS_BY_LIMITS
+        self.refusals, self.no_memory = REFUSALS_BY_LIMITS, NO_MEMORY
         for name, command in COMMANDS.items():
             word = name.encode()
             self.is_barred[1 + (resp_named(word) - resp_commands)] = "noscript" in command.flags.split()
@@ -277,7 +277,7 @@ cdef class Workspace:
                 count_caught(&self.replica.counts, self.caught, reply, len(reply))
         except BaseException:   # such as a failed import, while no file can be opened
             self.rewind()
-            reply = b"-ERR nothing was done: the interpreter could not be started\r\n"
+            reply = <bytes>REPLY_ERR_NO_INTERPRETER
         if not reply:
             c.request.needs |= NEEDS_LONG_STEP
         if replica_overshoots(self.replica, before, self.scratch.memory()):

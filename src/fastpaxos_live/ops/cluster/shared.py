@@ -5,7 +5,8 @@ from typing import NamedTuple
 
 import redis
 
-from ...client.requests import NO_ROOM, code_of
+from ...client.requests import means
+from ...spec.outcomes import Outcome
 from ...text import escape
 from .. import feedback
 from ..errors import CommandFailed
@@ -61,7 +62,7 @@ def check_equal(one: Remote, other: Remote) -> None:
         try:
             names = _listed(*_differing(shared_of(one), shared_of(other)))
         except redis.ResponseError as error:
-            if code_of(error) not in NO_ROOM:
+            if not means(error, Outcome.NO_ROOM):
                 raise
             # A cell notices free space only after a second.
             raise NotYet(f"can't compare the users and functions of {one} and {other}: {error}") from None

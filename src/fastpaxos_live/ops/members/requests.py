@@ -6,8 +6,8 @@ from typing import Any
 import redis
 
 from ...client.login import Login, refusal_of
+from ...codec.reply import UNKNOWN_COMMAND
 from ...host.member_changes import Request
-from ...spec import phrases
 from ...spec.levels import LEVEL_MIN
 from ...text import Address, parse_address
 from ..errors import CommandFailed
@@ -76,7 +76,7 @@ class Remote(RemoteCell):
         except redis.exceptions.NoPermissionError as error:
             raise Denied(str(error)) from None
         except redis.ResponseError as error:
-            if phrases.UNKNOWN_COMMAND not in str(error):
+            if UNKNOWN_COMMAND not in str(error):
                 raise CommandFailed(refusal_of(error) or str(error)) from None
             self._quick.ask(address)  # which refuses an old cell
             raise CommandFailed("not a fastpaxos-live replica") from None

@@ -11,8 +11,8 @@ from typing import Any, NamedTuple
 import redis
 
 from ...client.login import Login, refusal_of, status_text
+from ...codec.reply import CLIENTS_FULL
 from ...config.layout import PEER_OFFSET
-from ...spec import phrases
 from ...spec.levels import LEVEL_MAX, LEVEL_MIN, RELEASES
 from ...spec.limits import REPLICAS_MAX
 from ...text import Address, parse_address
@@ -27,7 +27,6 @@ NUMBER = re.compile("-?[0-9]+")
 RECORD = re.compile("(member|cause|reader)[0-9]+")  # INFO fields that consist of key=value
 ADMIN_URL = re.compile(r"\s*https?://([^/]*)(?:/status|/)?\s*", re.IGNORECASE)
 LEVELS = ("level", "level_needed", "level_supported")
-CLIENTS_FULL = phrases.CLIENTS_FULL
 _OF_PEER_PORTS = ("connection closed", "Connection reset by peer", "not a fastpaxos-live replica")  # as `trouble_text`
 
 Info = dict[str, Any]

@@ -11,7 +11,6 @@ from ..errors import CommandFailed
 PATIENCE_S = 30.0
 POLL_S = 0.2
 PROGRESS_S = 2.0  # between two lines about what is waited for
-TRANSIENT = {"TRYAGAIN", "CLUSTERDOWN", "UNKNOWN", "MOVED", "WITNESS"}  # errors after which a request may be repeated
 
 
 class NotYet(CommandFailed):

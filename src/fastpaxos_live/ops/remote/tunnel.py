@@ -14,8 +14,9 @@ from contextlib import closing, contextmanager, suppress
 from errno import EHOSTUNREACH
 
 from ...client.login import Login, detours
-from ...codec.reply import array, bulk
-from ...spec import phrases
+from ...codec.refusals import says
+from ...codec.reply import UNKNOWN_COMMAND, WRONG_PASSWORD, array, bulk
+from ...spec.errors import ERR_NO_MEMBER, ERR_NO_ROUTE
 from ...spec.limits import CALL_BYTES_MAX
 from ...text import Address, InputError, escape, parse_address
 from .. import feedback
@@ -116,10 +117,10 @@ class Gateways:
                 continue
             except _Refused as refusal:
                 reason = str(refusal)
-            if phrases.NO_ROUTE in reason:
+            if says(reason, ERR_NO_ROUTE):
                 raise OSError(EHOSTUNREACH, reason)
-            if phrases.NO_MEMBER not in reason:
-                self._warn(gateway, "its release has none" if phrases.UNKNOWN_COMMAND in reason else reason)
+            if not says(reason, ERR_NO_MEMBER):
+                self._warn(gateway, "its release has none" if UNKNOWN_COMMAND in reason else reason)
                 given = self._forwarded.get(address)
                 return socket.create_connection(given, TIMEOUT_S) if given else None
         return None
@@ -172,7 +173,7 @@ async def _open(gateway: Address, address: Address, login: Login) -> _Stream:
                 raise ConnectionResetError
     except BaseException as error:
         writer.transport.abort()
-        if phrases.WRONG_PASSWORD in str(error) and login.renew(password):
+        if WRONG_PASSWORD in str(error) and login.renew(password):
             return await _open(gateway, address, login)
         raise
     return reader, writer

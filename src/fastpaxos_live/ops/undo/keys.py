@@ -10,8 +10,10 @@ from typing import Any, TypeVar
 import redis
 
 from ...client import code_of
+from ...client.requests import means
 from ...disk.snapshots import Entry
 from ...disk.tools.dumps._dumps import requests_for, to_writes
+from ...spec.outcomes import Outcome
 from ..errors import CommandFailed
 from ..migrate.batch import Batch, count_of, keys_of
 from ..migrate.compound import Compound
@@ -22,7 +24,7 @@ from ..migrate.write.importer import cells_of
 from ..migrate.write.keys import by_cell, write_large
 from ..migrate.write.spread import Spread
 from ..migrate.write.target import Packed, Single, Target, longest_value, packed
-from ..remote.retries import TRANSIENT, NotYet
+from ..remote.retries import NotYet
 
 NAMED_MAX = 10  # keys of each outcome
 
@@ -212,7 +214,7 @@ def _exchange(
 def _checked(key: bytes, reply: Any, may_fail: bool) -> Any:
     if not isinstance(reply, redis.RedisError):
         return reply
-    if code_of(reply) in TRANSIENT:
+    if means(reply, Outcome.TRANSIENT):
         raise NotYet(f"key {shown(key)}: {reply}")
     if may_fail or code_of(reply) == "BUSYKEY":
         return None

@@ -15,7 +15,9 @@ from ...codec.ops import DEADLINE_MAX, gives_value, is_sent_once, op_code, op_de
 from ...codec.reply import bulk, integer
 from ...spec.errors import (
     ERR_EARLIER,
+    ERR_IDLE_IN_SESSION,
     ERR_NO_SESSION,
+    ERR_NOT_IN_SESSION,
     ERR_NOT_KEPT,
     ERR_NOT_SHORT,
     ERR_OTHER_RESP,
@@ -84,11 +86,11 @@ def encode_session(request: Request) -> Encoded:
     if inner.kind == EXEC and len(args) == 4 and not is_once:
         return inner  # replica/transaction.py encloses the transaction
     if inner.kind > REPLY:
-        raise Refused(b"this command is not allowed in FPL.SESSION")
+        raise Refused(ERR_NOT_IN_SESSION)
     if not needs_session(inner):
         return inner
     if op_code(inner.data, 0) in BLOCKS and not is_repeatable(inner.data):  # a try can't run on the copies
-        raise Refused(b"reads of idle times are not allowed in a write of FPL.SESSION that may block")
+        raise Refused(ERR_IDLE_IN_SESSION)
     return Encoded(WRITE, enclose(id, number, request.resp, inner.data, is_once))
 
 

@@ -24,9 +24,11 @@ from ...spec.errors import (
     ERR_CHANNEL_DENIED,
     ERR_COMMAND_DENIED,
     ERR_COST,
+    ERR_DISCARDED,
     ERR_KEY_DENIED,
     ERR_NO_AUTH,
     ERR_NO_SESSION,
+    ERR_NOT_DONE,
     ERR_SCRIPT_DENIED,
     ERR_SCRIPT_KEY,
     ERR_USERS_UNKNOWN,
@@ -46,7 +48,7 @@ from .admission import ClientLimits
 from .client import Client, Clients, Scheduler, is_exec, is_malformed
 from .clock import Clock
 from .counts import NAMES
-from .replies import ERR_NOT_DONE, MASTER_CHANGED
+from .replies import MASTER_CHANGED
 
 ABOUT_DATA = (READ, WRITE, WATCH)
 _IN_SCRIPTS = {ERR_SORT_BY_DENIED: ERR_SCRIPT_KEY, ERR_SORT_GET_DENIED: ERR_SCRIPT_KEY}
@@ -216,7 +218,7 @@ def _abort(client: Client, error: bytes) -> None:
         client.database = client.queue.home
         client.queue.drop()
     is_transient = error.startswith(b"-TRYAGAIN")
-    client.answer(error if is_transient else b"-EXECABORT Transaction discarded because of: " + error[1:], UNWATCH)
+    client.answer(error if is_transient else ERR_DISCARDED + error[1:], UNWATCH)
 
 
 def _bind_session(client: Client) -> bytes:

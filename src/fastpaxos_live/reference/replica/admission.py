@@ -34,7 +34,9 @@ from ...spec.errors import (
     ERR_MANY_KEYS,
     ERR_MEMORY,
     ERR_NO_LONG_STEP,
+    ERR_NO_MASTER,
     ERR_NO_TURN,
+    ERR_NOT_DONE,
     ERR_NOT_FREED,
     ERR_NOT_LARGE,
     ERR_REPLICA,
@@ -114,7 +116,7 @@ from .clock import Clock
 from .deadlines import Deadlines
 from .forward import Forwarding
 from .marks import mark_write
-from .replies import CLOSED, ERR_NOT_DONE, MASTER_CHANGED, NOT_READ, Replies
+from .replies import CLOSED, MASTER_CHANGED, NOT_READ, Replies
 from .room import RoomQueue
 from .watched_keys import renew
 
@@ -122,7 +124,6 @@ AUTO, MOVED, ALWAYS_FORWARD = range(3)  # values of `redirect`
 LEVEL_PASSED_ON, LEVEL_AWAITED, LEVEL_LACKING = range(3)  # verdicts of `admit_level`
 IDLE_US = 1_000_000  # interval between two checks for idle clients
 
-ERR_NO_MASTER = b"-CLUSTERDOWN The cell has no master\r\n"
 
 
 class _Write(Enum):

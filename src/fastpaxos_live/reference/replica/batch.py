@@ -4,6 +4,7 @@ from collections.abc import Callable
 
 from ...codec.frames import value_encode, value_header
 from ...codec.ops import op_code, op_encode, op_has, op_places, op_size
+from ...spec.errors import ERR_DISK_FULL, ERR_DISK_LOST, ERR_NOT_DONE
 from ...spec.formats import EPOCH, FEATURE_VERSIONS, FEATURES, MEMBERS, NOOP, OPERATIONS, VALUE_BYTES
 from ...spec.levels import LEVEL_LAG, LEVEL_PRIMARY_ORDER, LEVEL_RECEIPTS, LEVEL_WATCHES
 from ...spec.limits import FLIGHT_BYTES_MAX, LEFT_BY_WRITES, PACED_BYTES_MAX, SCRIPTS_PACE_US, SHOWN_AHEAD_MS
@@ -30,7 +31,7 @@ from .connection import connection_hears
 from .counts import Counts
 from .marks import Applier, marks_of
 from .outcomes import Outcomes
-from .replies import DISK_FULL, ERR_DISK_FULL, ERR_DISK_LOST, ERR_NOT_DONE, MASTER_CHANGED, TIMED_OUT, Replies
+from .replies import DISK_FULL, MASTER_CHANGED, TIMED_OUT, Replies
 from .returns import Returns
 
 

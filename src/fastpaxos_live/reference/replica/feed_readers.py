@@ -32,7 +32,9 @@ from ...spec.errors import (
     ERR_COST,
     ERR_NO_AUTH,
     ERR_NO_HISTORY,
+    ERR_NO_MASTER,
     ERR_NO_WATCHING,
+    ERR_STOPPING,
     ERR_STRANDED,
     ERR_TRIMMED,
     ERR_WORK,
@@ -44,11 +46,10 @@ from ..log.paxos import PaxosLog
 from ..store.databases import Databases
 from ..store.feed import Position, Reader
 from . import connection as machine
-from .admission import ERR_NO_MASTER, Admission
+from .admission import Admission
 from .client import Client
 from .clock import Clock
 from .requests import Requests
-from .stopping import ERR_STOPPING
 
 
 @dataclass(slots=True)

@@ -8,6 +8,7 @@ their outcome is unknown, and the connection ends. Requests that still waited fo
 from typing import Protocol
 
 from ...codec.frames import Frame, frame_decode
+from ...spec.errors import ERR_NOT_DONE
 from ...spec.formats import (
     HEADER_BYTES,
     LOGIN_PAIR_BYTES,
@@ -42,7 +43,7 @@ from . import connection as machine
 from .client import IN_BLOCKED, IN_TOUCHED, RECALLED, Client, Clients, Scheduler, Stream, is_exec
 from .clock import Clock
 from .parts import Assembly
-from .replies import CUT_OFF, ERR_NOT_DONE, MASTER_CHANGED, TIMED_OUT, Replies
+from .replies import CUT_OFF, MASTER_CHANGED, TIMED_OUT, Replies
 from .undeclared import Undeclared
 
 _RECORD = packing(StreamRecord)

@@ -16,6 +16,7 @@ more would never get a reply.
 """
 
 from ...codec.ops import op_code, op_counts, op_decode, op_has
+from ...spec.errors import ERR_NOT_DONE
 from ...spec.limits import FORWARD_BYTES_MAX, HELD_BYTES
 from ...spec.operations import OP_SESSION, PUBLISHES
 from ..log.paxos import PaxosLog
@@ -24,7 +25,7 @@ from .client import DUE, KEPT_PLAIN, NEEDS_OUTCOME, PARKED, Client, HeldReply, K
 from .clock import Clock
 from .deadlines import Deadlines
 from .forward import request_of
-from .replies import ERR_NOT_DONE, MASTER_CHANGED, Replies
+from .replies import MASTER_CHANGED, Replies
 from .resuming import Resuming
 
 _GOES_ON = machine.CONNECTION_OPEN, machine.CONNECTION_DELAYED, machine.CONNECTION_WAITING, machine.CONNECTION_FULL

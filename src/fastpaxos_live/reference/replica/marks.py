@@ -13,6 +13,7 @@ from typing import NamedTuple
 
 from ...codec.ops import op_encode, op_has, op_size
 from ...codec.reply import OK, null_array
+from ...spec.errors import ERR_NOT_DONE
 from ...spec.formats import MARK_BYTES, PROXY_RECORD_BYTES, VALUE_BYTES, MarkRecord, packing
 from ...spec.limits import BATCH_REPLIES_MAX, LOGGED_REPLY_BYTES_MAX, OWN_REPLIES_BYTES_MAX
 from ...spec.operations import COST_MAX, OP_MARKS, PUBLISHES
@@ -24,7 +25,7 @@ from . import connection as machine
 from .client import KEPT_ECHO, KEPT_TESTED, KEPT_WATCH, Batch, Client, Clients
 from .messages import Messages
 from .outcomes import TAG, Outcomes, marks_in
-from .replies import ERR_NOT_DONE, MASTER_CHANGED
+from .replies import MASTER_CHANGED
 
 _RECORD = packing(MarkRecord)
 _ID_MASK = 0xFFFFFFFF

@@ -8,6 +8,7 @@ an error: UNKNOWN if it has begun, else TRYAGAIN. Nothing else follows a missing
 from collections.abc import Callable
 
 from ...codec.ops import op_code, op_size
+from ...spec.errors import ERR_NOT_DONE, ERR_UNKNOWN
 from ...spec.limits import HOOKED_BYTES_MAX, PIPELINE_BYTES, UNKNOWNS_MAX
 from ...spec.operations import CONTAINERS
 from ..commands.apply import run
@@ -24,15 +25,6 @@ HOOK_BYTES = 32  # size of a hook, without its reply
 # Why a request has no result. Only requests that no other replica can have received were certainly not executed.
 # The origin of a stream sees the reasons after CUT_OFF as that one.
 MASTER_CHANGED, TIMED_OUT, CUT_OFF, NOT_READ, CLOSED, NO_MAJORITY, LOG_STUCK, GIVEN_UP, DISK_FULL = range(9)
-REASONS = (
-    b"the master changed", b"no majority answered within write_timeout_ms", b"the connection to the master broke",
-    b"the replies were not taken", b"the replica has closed this connection", b"this replica hears no majority",
-    b"the log does not advance", b"the client hung up during an outage",
-)  # fmt: skip
-ERR_DISK_FULL = b"-ERR disk full, nothing was done\r\n"
-ERR_DISK_LOST = b"-ERR disk lost, nothing was done\r\n"
-ERR_NOT_DONE = tuple(b"-TRYAGAIN %b, nothing was done\r\n" % reason for reason in REASONS)
-ERR_UNKNOWN = tuple(b"-UNKNOWN %b, it is not known whether this was done\r\n" % reason for reason in REASONS)
 
 
 class Replies:

@@ -14,7 +14,7 @@ from ...codec.check import is_repeatable
 from ...codec.ops import is_pipelined, op_code, op_has, op_level
 from ...codec.reply import OK
 from ...interfaces import HTTP, TAPPED, TLS, Call
-from ...spec.errors import ERR_EXEC_LEVEL, ERR_LEVEL
+from ...spec.errors import ERR_EXEC_LEVEL, ERR_LEVEL, ERR_NOT_DONE, ERR_NOT_HERE
 from ...spec.limits import OUTPUT_BYTES_MAX, WORK_ARGUMENT, WORK_CALL, WORK_HEAVY, WORK_REFUSED, WORK_REQUEST, WORK_TRY
 from ...spec.operations import OP_MULTIOP, OP_SESSION, PUBLISHES, SCRIPTS
 from ..commands.dispatch import COMMANDS, encode
@@ -50,12 +50,10 @@ from .follower_reads import FollowerReads
 from .forward import FORWARDED_EXEC, Forwarding
 from .held import Held
 from .reads import Reads
-from .replies import CLOSED, ERR_NOT_DONE, GIVEN_UP, MASTER_CHANGED, Replies
+from .replies import CLOSED, GIVEN_UP, MASTER_CHANGED, Replies
 from .stopping import stopping_error
 from .tap import Tap
 from .transaction import Transactions
-
-ERR_NOT_HERE = b"-ERR this command is not forwarded\r\n"
 
 _UNFOLDING = "fpl.multiop", "fpl.session", "debug"  # commands whose operation may far exceed the request's size
 

@@ -4,11 +4,10 @@
 """
 
 from ...interfaces import Backlog
+from ...spec.errors import ERR_NOT_DONE, ERR_STOPPING
 from . import connection as machine
 from .client import IN_READY, Client, Clients
-from .replies import CLOSED, ERR_NOT_DONE, MASTER_CHANGED, Replies
-
-ERR_STOPPING = b"-TRYAGAIN this replica is stopping, nothing was done\r\n"
+from .replies import CLOSED, MASTER_CHANGED, Replies
 
 
 def stopping_error(client: Client) -> bytes:

@@ -33,7 +33,19 @@ from ...codec.ops import (
 )
 from ...codec.reply import OK, null_array
 from ...interfaces import DEFERRED
-from ...spec.errors import ERR_LONG_TRANSACTION, ERR_SESSION_EXEC, ERR_SESSION_LATE, ERR_TRANSACTION_KEYS
+from ...spec.errors import (
+    ERR_ABORTED,
+    ERR_ALONE,
+    ERR_DISCARD,
+    ERR_EXEC,
+    ERR_EXEC_ARITY,
+    ERR_LONG_TRANSACTION,
+    ERR_NESTED,
+    ERR_SESSION_EXEC,
+    ERR_SESSION_LATE,
+    ERR_TRANSACTION_KEYS,
+    ERR_WATCH,
+)
 from ...spec.formats import OP_BYTES
 from ...spec.limits import DATABASES_MAX, NUMBER_BYTES, REQUEST_KEYS_MAX, UNCOUNTED
 from ...spec.numbering import NUMBERS
@@ -57,13 +69,6 @@ from .replies import Replies
 BARRED = (b"SYNC", b"PSYNC")  # commands that Redis refuses after MULTI
 
 QUEUED = b"+QUEUED\r\n"
-ERR_NESTED = b"-ERR MULTI calls can not be nested\r\n"
-ERR_WATCH = b"-ERR WATCH inside MULTI is not allowed\r\n"
-ERR_ALONE = b"-ERR Command not allowed inside a transaction\r\n"
-ERR_ABORTED = b"-EXECABORT Transaction discarded because of previous errors.\r\n"
-ERR_EXEC = b"-ERR EXEC without MULTI\r\n"
-ERR_EXEC_ARITY = b"-EXECABORT Transaction discarded because of: wrong number of arguments for 'exec' command\r\n"
-ERR_DISCARD = b"-ERR DISCARD without MULTI\r\n"
 
 
 def _refusal(client: Client, count: int, size: int, keys: int) -> bytes:

@@ -33,7 +33,7 @@ from ...codec.ops import (
     op_size,
     part_asks_time,
 )
-from ...codec.refusals import limit_of
+from ...codec.refusals import REFUSALS_BY_LIMITS, limit_of
 from ...codec.reply import OK, integer
 from ...codec.times import shifted
 from ...interfaces import Tapped
@@ -389,7 +389,7 @@ class Workspace:
             return self._ask_driver(self.driver, args, resp)
         if error := self._refusal(args, notes=True) or self._bar(name, encoded):
             counts.request(name if name in ROWS else "", True, True)
-            self.may_undo |= error.startswith(errors.REFUSALS_BY_LIMITS)
+            self.may_undo |= error.startswith(REFUSALS_BY_LIMITS)
             self.note_error(error)
             return error
         if self._tap.shows_all:
@@ -408,7 +408,7 @@ class Workspace:
                     self.reading.note(data)
             self._may_grow |= kind == WRITE  # as in Redis: a script that has begun to write is not stopped half-way
             reply = self.execute(op_place(data, self._selected), resp)
-        self.may_undo |= reply is not None and reply.startswith(errors.REFUSALS_BY_LIMITS)
+        self.may_undo |= reply is not None and reply.startswith(REFUSALS_BY_LIMITS)
         self.note_error(reply or b"")
         counts.request(name, reply is not None and reply.startswith(b"-"), False)
         return reply

@@ -14,7 +14,7 @@ from .shebang import ALLOW_OOM, NO_WRITES, Refused
 
 SHA_BYTES = 40
 NO_SCRIPT = b"NOSCRIPT No matching script. Please use EVAL."
-NO_INTEGER = b"ERR value is not an integer or out of range"
+NO_INTEGER = errors.ERR_INTEGER[1:-2]
 _SEED_STEP = 0x9E3779B9
 _FEW = {b"%d" % number: number for number in range(64)}
 
@@ -181,6 +181,6 @@ class LuaEngine:
             Limit.BROKEN: errors.ERR_BUDGET_STACK,
         }[limit]
         if is_library:
-            reply = reply.replace(b"-ERR the script ", errors.ERR_LIBRARY_HEAD)
+            reply = errors.ERR_LIBRARY_HEAD + reply.removeprefix(errors.ERR_SCRIPT_HEAD)
         has_no_time = limit in (Limit.STEPS, Limit.TIME)
         return Outcome(reply, False, self.cost_max if has_no_time else interpreter.steps * STEP_NS)

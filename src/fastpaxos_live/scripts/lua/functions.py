@@ -4,7 +4,7 @@ from collections.abc import Callable
 
 from ...codec.glob import Glob
 from ...codec.reply import OK, SHOWN_BYTES_MAX, array, bulk, integer, line, null, pairs
-from ...spec.errors import ERR_NAME_PATTERN
+from ...spec.errors import ERR_MEMORY, ERR_NAME_PATTERN
 from ...spec.limits import NAME_PATTERN_BYTES_MAX
 from ..interface import View
 from . import payload
@@ -13,7 +13,7 @@ from .compiled import Compiled, Library, Outlasted, Routine
 from .limits import STEPS_MAX
 from .shebang import FLAGS, Refused, parse_library
 
-OUT_OF_MEMORY = b"OOM command not allowed when used memory > 'maxmemory'."
+OUT_OF_MEMORY = ERR_MEMORY[1:-2]
 
 
 def c_text(word: bytes) -> bytes:

@@ -13,6 +13,7 @@ from contextlib import suppress
 
 import structlog
 
+from ...spec.errors import ERR_NEEDS_TLS
 from ..logging import RateLimit
 from ..sockets import address_text
 from .certificates import Certificates
@@ -25,7 +26,6 @@ HANDSHAKES_MAX = 256
 HANDSHAKE_S = 10.0  # for the first bytes, and again for the handshake
 POOL_S = 60.0  # for the first bytes, as long as other connections begin their handshakes late
 PATIENCE_S = 2.0  # with `tls_optional`, a connection that is silent for so long counts as plain
-NEEDS_TLS = b"-ERR this port needs TLS: use rediss://, or redis-cli --tls\r\n"
 
 _Task = asyncio.Task[Stream | None]
 
@@ -88,7 +88,7 @@ class ClientHandshakes:
                 with suppress(OSError):
                     stream.sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_QUICKACK, 1)
             elif not is_optional:
-                await stream.refuse(NEEDS_TLS)
+                await stream.refuse(ERR_NEEDS_TLS)
                 raise TlsError("it does not use TLS")
         except TimeoutError:
             if is_optional and is_tls is None:

@@ -7,6 +7,7 @@ from typing import Any
 
 from ...host.runtime import Runtime
 from ...interfaces import ReplicaDriver
+from ...spec.errors import ERR_NOTHING_DONE
 from ..arguments import SYNTAX, Args, c_text, option, parse_integer, parse_name, text
 from ..client_control import ClientControl
 from ..client_lines import ClientLines, fields_of
@@ -141,7 +142,7 @@ class ClientCommands:
         wanted = {text(word.lower()): text(value) for word, value in filters.items() if word != b"SKIPME"}
         ids = await request.in_steps(_ids_with(wanted, await self._lists.fetch()))
         if len(ids) > 1:  # an address such as 127.0.0.1:50000 may exist on two machines
-            raise CommandError("ERR nothing was done: several connections have that address; use CLIENT KILL ID")
+            raise CommandError.of(ERR_NOTHING_DONE + b": several connections have that address; use CLIENT KILL ID\r\n")
         return bool(ids) and self._control.is_elsewhere(ids[0]) and await self._control.apply(KILL, ids[0])
 
 

@@ -2,9 +2,11 @@
 
 from dataclasses import dataclass
 
+from ...codec.refusals import text_of
 from ...host.context import Context
 from ...host.handover import PASSING, REASONS, Failover
 from ...spec import handover_codes as H
+from ...spec.errors import ERR_NOTHING_DONE
 from ..arguments import BAD_INTEGER, SYNTAX, Args, option, parse_integer, text
 from ..cell import Cell
 from ..reply import OK, CommandError
@@ -48,7 +50,8 @@ class FailoverCommands:
         outcome = H.HAND_UNDER_WAY if self._failover.is_running() else self._host.replica.hand_over(to)
         if outcome != H.HAND_BEGUN and not (options.timeout_ms and outcome in PASSING):
             is_alone = not to and outcome in (H.HAND_NO_VOTER, H.HAND_UNREACHABLE)
-            reason = NO_REPLICAS if is_alone else ERRORS.get(outcome, f"nothing was done: {REASONS[outcome]}")
+            undone = text_of(ERR_NOTHING_DONE)
+            reason = NO_REPLICAS if is_alone else ERRORS.get(outcome, f"{undone}: {REASONS[outcome]}")
             raise CommandError(f"ERR {reason}")
         self._host.log.info(
             "handing over", to=self._cell.config.name_of(to) if to else "any", client=request.client.address

@@ -3,8 +3,8 @@
 from ...codec.reply import OK
 from ...host.context import Context
 from ...host.pushes.hub import Hub
-from ...spec import phrases
 from ...spec.commands import COMMANDS
+from ...spec.errors import ERR_MESSAGES_BEHIND
 from ...spec.levels import LEVEL_STEPS
 from ...spec.limits import DATABASES_MAX
 from ..arguments import BAD_INTEGER, SYNTAX, parse_integer
@@ -18,7 +18,7 @@ from ..users.access import NO_AUTH, Access
 from .pubsub import may_subscribe
 
 _GAP = "NOMESSAGES this replica does not have all messages after that position"
-_BEHIND = f"NOMESSAGES this replica {phrases.BEHIND} yet"
+_BEHIND = ERR_MESSAGES_BEHIND[1:-2].decode()
 _NOT_SERVING = "TRYAGAIN this replica does not serve that term"
 _NOT_FINAL = "TRYAGAIN the outcome is not final yet"
 _NO_READS = "TRYAGAIN this replica does not read for that cell now"

@@ -18,7 +18,7 @@ from ...interfaces import ReplicaDriver
 from ...spec import rights
 from ...spec.cluster import OWNER_SELF
 from ...spec.commands import COMMANDS, Command
-from ...spec.errors import ERR_CHANNELS_REPLY, ERR_LISTED
+from ...spec.errors import ERR_CHANNELS_REPLY, ERR_DISCARDED, ERR_LISTED
 from ...spec.operations import REPLY_BYTES_MAX
 from ..arguments import Args, text
 from ..cell import Cell
@@ -48,7 +48,7 @@ def subscriber_error(command: Command) -> str | None:
     """Return the error if a subscriber with RESP2 may not send this command."""
     if command.name in WHILE_SUBSCRIBED:
         return None
-    code = "EXECABORT Transaction discarded because of:" if command.name == "exec" else "ERR"
+    code = ERR_DISCARDED[1:-1].decode() if command.name == "exec" else "ERR"
     return (
         f"{code} Can't execute '{command.name}': only (P|S)SUBSCRIBE / (P|S)UNSUBSCRIBE / PING / QUIT / RESET are "
         "allowed in this context"

@@ -8,7 +8,7 @@ from contextlib import suppress
 from ...codec.reply import bulk
 from ...host.cluster.agent import Agent
 from ...host.pushes.outlets import Outlets, head
-from ...spec import phrases
+from ...spec.errors import ERR_NO_MEMBER, ERR_NO_ROUTE
 from ...spec.pushes import MARK_LISTENS
 from ..arguments import text
 from ..audit import Audit
@@ -18,9 +18,6 @@ from ..reply import OK, CommandError
 from ..request import Request
 from ..system import TUNNELS_MAX, System, Tunnel
 from ..waiting import Future
-
-NO_MEMBER = f"ERR {phrases.NO_MEMBER} for clients or for admin HTTP"
-NO_ROUTE = f"ERR %s {phrases.NO_ROUTE}: %s"
 
 
 class _Pushes:
@@ -64,7 +61,7 @@ class TunnelCommands:
         if client.conn in self._tunnels:
             raise CommandError("ERR this connection has a tunnel already")
         if address not in self._addresses():
-            raise CommandError(NO_MEMBER)
+            raise CommandError.of(ERR_NO_MEMBER)
         if len(self._tunnels) >= TUNNELS_MAX:
             raise CommandError(f"ERR this replica has {TUNNELS_MAX} tunnels already")
         self._audit.note_tool("fpl.tunnel", client.user, client.address)
@@ -72,7 +69,7 @@ class TunnelCommands:
         self._tunnels[client.conn] = self._system.open_tunnel(address, _Pushes(self._outlets, client), opened.set)
         if failure := await opened.get():
             self.forget(client.conn)
-            raise CommandError(NO_ROUTE % (self._cell.me.name, failure))
+            raise CommandError.of(ERR_NO_ROUTE % (self._cell.me.name.encode(), str(failure).encode()))
         self._outlets.mark(self._outlets.of(client.conn, client.resp), MARK_LISTENS, True)  # the other port times out
         return OK
 

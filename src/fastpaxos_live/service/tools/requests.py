@@ -1,9 +1,15 @@
 """Requests as tools may see them: without those that were refused, and without secrets."""
 
+from ...codec.refusals import head_of
+from ...spec import errors
 from ...spec.commands import COMMANDS
+from ...spec.limits import TAPPED_ERROR_BYTES
 
 REDACTED = b"(redacted)"
 SECRET_SETTINGS = frozenset(b"requirepass masterauth masteruser tls-key-file-pass tls-client-key-file-pass".split())
+_REJECTIONS = (
+    errors.ERR_ALONE, errors.ERR_CALL, errors.ERR_SUBSCRIBE, errors.ERR_ARGUMENTS, errors.ERR_RULES, errors.ERR_INSIDE,
+    errors.ERR_NOT_IN_SESSION)  # fmt: skip
 REFUSALS = (
     b"-NOAUTH",
     b"-NOPERM",
@@ -12,9 +18,7 @@ REFUSALS = (
     b"-TRYAGAIN",
     b"-CLUSTERDOWN",
     b"-ERR wrong number of arguments",
-    b"-ERR Command not allowed inside",
-    b"-ERR this command takes at most",
-    b"-ERR this command is not allowed",
+    *(head_of(error)[:TAPPED_ERROR_BYTES] for error in _REJECTIONS),
 )
 FLAGS = {one.name: frozenset(one.flags.split()) for each in COMMANDS.values() for one in (each, *each.subcommands)}
 

@@ -12,7 +12,7 @@ from ...host.runtime import Runtime
 from ...interfaces import ReplicaDriver
 from ...spec import rights as spec
 from ...spec.commands import Command
-from ...spec.errors import ERR_CHANNEL_DENIED, ERR_COMMAND_DENIED, ERR_KEY_DENIED
+from ...spec.errors import ERR_CHANNEL_DENIED, ERR_COMMAND_DENIED, ERR_KEY_DENIED, ERR_NO_AUTH
 from ...spec.limits import SCRIPTED
 from ..arguments import Args, text
 from ..cell import Cell
@@ -24,7 +24,7 @@ from .acl_log import AclLog, Refusal
 from .book import DEFAULT
 from .gate import Gate, denial_of
 
-NO_AUTH = "NOAUTH Authentication required."
+NO_AUTH = ERR_NO_AUTH[1:-2].decode()
 WRONG_PASSWORD = "WRONGPASS invalid username-password pair or user is disabled."
 KEY_DENIED = text(ERR_KEY_DENIED[1:-2])
 # The words of ACL LOG for the core's reasons.

@@ -10,7 +10,7 @@ from contextlib import suppress
 
 from ...codec.users import request_of
 from ...interfaces import ReplicaDriver
-from ...spec.errors import ERR_USERS_BUSY, ERR_USERS_SIZE
+from ...spec.errors import ERR_DISCARDED, ERR_IN_DOUBT, ERR_TRY_AGAIN, ERR_USERS_BUSY, ERR_USERS_SIZE
 from ...spec.rights import USERS_BYTES_MAX
 from ..clients import Client
 from ..reply import CommandError
@@ -26,9 +26,9 @@ WAITING_MAX = 256  # changes, including those whose clients have left
 
 STORED = b"*1\r\n:1\r\n"
 OUTDATED = b"*1\r\n:0\r\n"
-ABORTED = "EXECABORT Transaction discarded because of: "
-LOST = "UNKNOWN the connection broke, it is not known whether this was done"
-CROWDED = "TRYAGAIN users or settings were changed at another replica meanwhile, nothing was done"
+ABORTED = ERR_DISCARDED[1:].decode()
+LOST = ERR_IN_DOUBT[1:-2].decode() % "the connection broke"
+CROWDED = ERR_TRY_AGAIN[1:-2].decode() % "users or settings were changed at another replica meanwhile"
 
 Send = Callable[[int, bytes, Callable[[bytes], None]], None]
 """Sends a request with a login, as `System.send_own` does."""

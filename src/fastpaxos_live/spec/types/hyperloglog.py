@@ -7,6 +7,7 @@ its length less 1: `00llllll` and `01llllll llllllll` are zeros, and `1vvvvvll` 
 
 from typing import Any
 
+from ..outcomes import Outcome
 from ..properties import *
 from ..refusals import refusal
 from ..rows import *
@@ -38,7 +39,7 @@ HLL_DEBUG_BYTES = 8 * HLL_REGISTERS  # of a reply of PFDEBUG, at most
 ERR_HLL_TYPE = b"-WRONGTYPE Key is not a valid HyperLogLog string value.\r\n"
 ERR_HLL_CORRUPT = b"-INVALIDOBJ Corrupted HLL object detected\r\n"
 ERR_HLL_KEYS = refusal(
-    "work", b"-ERR nothing was done: a command may merge at most %d HyperLogLogs\r\n"
+    "work", b"-ERR nothing was done: a command may merge at most %d HyperLogLogs\r\n", Outcome.UNDONE
 ) % HLL_KEYS_MAX
 ERR_HLL_MISSING = b"-ERR The specified key does not exist\r\n"
 ERR_HLL_DENSE = b"-ERR HLL encoding is not sparse\r\n"

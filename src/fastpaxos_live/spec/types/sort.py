@@ -1,5 +1,6 @@
 """SORT."""
 
+from ..outcomes import Outcome
 from ..properties import *
 from ..refusals import refusal
 from ..rows import *
@@ -21,7 +22,8 @@ SORT_COST = 6_000_000  # of the values that patterns may find, which are unknown
 
 ERR_SORT_SCORE = b"-ERR One or more scores can't be converted into double\r\n"
 ERR_SORT_STEPS = refusal(
-    "work", b"-ERR nothing was done: SORT may handle at most %d members, weights and results, of %d bytes in all\r\n"
+    "work", b"-ERR nothing was done: SORT may handle at most %d members, weights and results, of %d bytes in all\r\n",
+    Outcome.UNDONE
 ) % (SORT_STEPS_MAX, SORT_BYTES_MAX)
 ERR_SORT_BY_DENIED = b"-ERR BY option of SORT denied due to insufficient ACL permissions.\r\n"
 ERR_SORT_GET_DENIED = b"-ERR GET option of SORT denied due to insufficient ACL permissions.\r\n"

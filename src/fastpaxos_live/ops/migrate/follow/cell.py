@@ -18,10 +18,14 @@ from typing import Any, NamedTuple
 
 import redis
 
-from ....client import code_of
+from ....client.requests import means
+from ....codec.refusals import says, text_of
+from ....codec.reply import UNKNOWN_COMMAND
+from ....spec.errors import ERR_DISK_FULL, ERR_DISK_LOST, ERR_MEMORY, ERR_NOTHING_DONE, ERR_SCRIPT_UNKNOWN
 from ....spec.limits import DATABASES_MAX, POSITION_BYTES_MAX
+from ....spec.outcomes import Outcome
 from ...errors import CommandFailed
-from ...remote.retries import TRANSIENT, NotYet
+from ...remote.retries import NotYet
 from ..entries import encoded
 from ..read.pipeline import exchange
 from ..write.target import Target, longest_value
@@ -33,11 +37,12 @@ REPLICA = b"replica:"  # a position that begins so makes the cell answer as a re
 CUTTING = REPLICA + b"!"  # the owner is a cutover
 RELEASED = (REPLICA + b"?").ljust(OWNER_CHARACTERS, b"?")  # a cutover has failed
 TAKEN = "another `import` has taken over or ended this copy"
+_UNDONE = text_of(ERR_NOTHING_DONE)
 
 # The arguments are both positions, the database, and for each command the number of its words and then these.
 APPLY = b"""
 local found = redis.call('FPL.FOLLOW', ARGV[1], ARGV[2])
-if found ~= ARGV[1] then return redis.error_reply('ERR nothing was done: elsewhere') end
+if found ~= ARGV[1] then return redis.error_reply('ERR %b: elsewhere') end
 redis.call('SELECT', ARGV[3])
 local words, call, unpack, type = ARGV, redis.pcall, unpack, type
 local at, number, count = 4, 0, #ARGV
@@ -45,11 +50,11 @@ while at <= count do
     local last = at + words[at]
     local reply = call(unpack(words, at + 1, last))
     if type(reply) == 'table' and reply.err then
-        return redis.error_reply('ERR nothing was done: command ' .. number .. ': ' .. reply.err)
+        return redis.error_reply('ERR %b: command ' .. number .. ': ' .. reply.err)
     end
     at, number = last + 1, number + 1
 end
-return 0"""
+return 0""" % (2 * (_UNDONE.encode(),))
 # Without this line a script that has written, as this one has the position, may exceed the memory limit by any amount.
 APPLY_IF_ROOM = b"#!lua" + APPLY
 # The first argument replaces the owner, unless a second one names another. If it is empty, the position is removed.
@@ -174,7 +179,7 @@ class Destination:
         def attempt() -> list[Any]:
             [reply] = exchange(self.target.client, request, 1)
             if isinstance(reply, redis.RedisError):
-                raise (NotYet if code_of(reply) in TRANSIENT else CommandFailed)(f"the cell: {reply}")
+                raise (NotYet if means(reply, Outcome.TRANSIENT) else CommandFailed)(f"the cell: {reply}")
             return list(reply)
 
         return self.target.at_master(attempt)
@@ -200,7 +205,7 @@ class Destination:
         except redis.RedisError as error:
             raise CommandFailed(f"the cell: {error}") from None
         cause = next((str(reply) for reply in replies if isinstance(reply, redis.RedisError)), "")
-        if cause == "nothing was done: elsewhere":  # as after an earlier attempt that has worked
+        if cause == f"{_UNDONE}: elsewhere":  # as after an earlier attempt that has worked
             if self.ask("FPL.FOLLOW", "", "") != text:
                 raise CommandFailed(TAKEN)
             cause = "its reply was lost" * step.is_wide
@@ -235,7 +240,7 @@ class Destination:
                     reply = error
                 replies += reply if isinstance(reply, list) else [reply]
         for reply in replies:
-            if isinstance(reply, redis.RedisError) and code_of(reply) in TRANSIENT:
+            if isinstance(reply, redis.RedisError) and means(reply, Outcome.TRANSIENT):
                 raise redis.ConnectionError(str(reply))
         return replies
 
@@ -276,15 +281,15 @@ def _placed(step: Step) -> Iterator[tuple[int, Words]]:
 
 
 def _failure(step: Step, error: str) -> CommandFailed:
-    if "used memory > 'maxmemory'" in error:
+    if says(error, ERR_MEMORY):
         return CommandFailed("the cell is full: raise its memory limit")
-    if "disk full" in error or "disk lost" in error:
+    if says(error, ERR_DISK_FULL, ERR_DISK_LOST):
         return CommandFailed(f"the cell: {error}")
-    found = re.search("nothing was done: command ([0-9]+): (.*)", error)
+    found = re.search(f"{re.escape(_UNDONE)}: command ([0-9]+): (.*)", error)
     if found is None and len(step.commands) != 1:
         return Refused(f"the cell: {error}")
     database, words = next(islice(_placed(step), int(found[1]) if found else 0, None))
     cause = found[2] if found else error
-    if re.search("unknown (redis )?command", cause, re.IGNORECASE):
+    if UNKNOWN_COMMAND in cause or says(cause, ERR_SCRIPT_UNKNOWN):
         return Stopped(words, "the cell lacks this command")
     return Stopped(words, cause, database)

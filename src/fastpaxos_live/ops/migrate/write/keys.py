@@ -8,13 +8,14 @@ from typing import Any
 
 import redis
 
-from ....client import code_of
+from ....client.requests import means
 from ....disk.snapshots import Entry
 from ....disk.tools.dumps._dumps import to_writes
+from ....spec.outcomes import Outcome
 from ....text import InputError
 from ... import feedback
 from ...errors import CommandFailed
-from ...remote.retries import TRANSIENT, NotYet
+from ...remote.retries import NotYet
 from ..batch import Batch, count_of, singly
 from ..compound import Compound
 from ..entries import encoded, request_of
@@ -135,7 +136,7 @@ def write_once(target: redis.Redis, batch: Sequence[Batch | Single]) -> None:
             continue
         for entry, reply in zip(singly(entries), replies, strict=True):
             if isinstance(reply, redis.RedisError):
-                kind = NotYet if code_of(reply) in TRANSIENT else CommandFailed
+                kind = NotYet if means(reply, Outcome.TRANSIENT) else CommandFailed
                 raise kind(f"key {shown(entry.key)}: {reply}")
 
 

@@ -15,6 +15,7 @@ from typing import Any, cast
 import redis
 
 from ....client import code_of
+from ....client.requests import means
 from ....codec.dump_items import KINDS
 from ....codec.rdb_items import STREAM, ZSET
 from ....disk.snapshots import Entry
@@ -23,8 +24,9 @@ from ....scripts.interface import View
 from ....scripts.lua.engine import LuaEngine
 from ....service.users.book import BadRule, Book
 from ....spec.collections import TYPE_STRING
+from ....spec.outcomes import Outcome
 from ... import feedback
-from ...remote.retries import TRANSIENT, NotYet
+from ...remote.retries import NotYet
 from ..batch import Batch
 from ..compound import Compound, texts_of
 from ..entries import encoded
@@ -171,7 +173,7 @@ def _names(found: Keys) -> list[tuple[bytes, bool]]:
 def _asked(cell: Target, database: int, requests: list[bytes]) -> list[Any]:
     replies = exchange(cell.client, b"".join([encoded([b"SELECT", b"%d" % database]), *requests]), 1 + len(requests))
     for reply in replies:
-        if isinstance(reply, redis.RedisError) and code_of(reply) in TRANSIENT:
+        if isinstance(reply, redis.RedisError) and means(reply, Outcome.TRANSIENT):
             raise NotYet(str(reply))
     return replies[1:]
 

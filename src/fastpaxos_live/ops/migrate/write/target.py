@@ -7,16 +7,16 @@ from typing import Any, NamedTuple
 
 import redis
 
-from ....client import code_of
+from ....client.requests import means
 from ....disk.snapshots import Entry
 from ....spec.limits import VALUE_BYTES_MAX
+from ....spec.outcomes import Outcome
 from ....text import Address
 from ... import feedback
 from ...errors import CommandFailed
 from ...remote.cell import RemoteCell
 from ...remote.identity import stranger
 from ...remote.query import Asker, Info, find_master, members_of
-from ...remote.retries import TRANSIENT
 from ..compound import Compound
 from ..compound_requests import payload_of
 from ..entries import as_bulks
@@ -93,7 +93,7 @@ class Target(RemoteCell):
                 self.await_reply(connection)
                 return client.parse_response(connection, request[0])
         except redis.ResponseError as error:
-            if code_of(error) in TRANSIENT:
+            if means(error, Outcome.TRANSIENT):
                 raise redis.ConnectionError(str(error)) from None
             raise
 
