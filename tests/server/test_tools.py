@@ -236,6 +236,10 @@ def test_requests_that_are_refused_for_their_form_show_no_password(served: Serve
     ("INCR n", "INCR n"),
     ("FPL.MULTIOP THEN 2 INCR n THEN 2 GET n", "MULTI ; INCR n ; GET n ; EXEC"),
     ("FPL.MULTIOP THEN 2 INCR n THEN 2 GET n PIPELINED", "INCR n ; GET n"),
+    (
+        "FPL.MULTIOP THEN 3 EVAL return(redis.call('INCR','n')) 0 THEN 2 GET n PIPELINED",
+        "EVAL return(redis.call('INCR','n')) 0 ; INCR n ; GET n",
+    ),
     ("FPL.MULTIOP IF ABSENT n THEN 2 INCR n", "FPL.MULTIOP IF ABSENT n THEN 2 INCR n"),
     ("FPL.MULTIOP THEN 2 INCR n ELSE 2 GET n", "FPL.MULTIOP THEN 2 INCR n ELSE 2 GET n"),
 ])
@@ -246,6 +250,34 @@ def test_a_monitor_sees_the_commands_of_sessions(served: Served, sent, shown) ->
     assert b":1\r\n" in client.ask(f"FPL.SESSION {session} 1 {sent}")
     lines = monitor.read().decode().splitlines()
     assert " ; ".join(line.split("] ")[1].replace('"', "") for line in lines) == shown
+
+
+@pytest.mark.parametrize("place", [at_master, at_follower])
+@pytest.mark.parametrize(("sent", "calls"), [
+    ("HINCRBY h f 1", {"hincrby": 1}),
+    ("get n", {"get": 1}),
+    ("FPL.MULTIOP THEN 2 INCR n THEN 2 incr n then 2 GET n PIPELINED", {"fpl.multiop": 1, "incr": 2, "get": 1}),
+    (
+        "FPL.MULTIOP IF ABSENT then if value if != else IF EPOCH > 0 THEN 3 SET then else ELSE 2 GET n",
+        {"fpl.multiop": 1, "set": 1, "get": 1},
+    ),
+])
+def test_statistics_have_the_commands_of_sessions(served: Served, place, sent, calls) -> None:
+    client = place(served)
+    session = client.ask("FPL.SESSION OPEN").split()[-1].decode().lstrip("+")
+    assert client.ask("CONFIG RESETSTAT") == OK and not client.ask(f"FPL.SESSION {session} 1 {sent}").startswith(b"-")
+    info = client.ask("INFO commandstats") + client.read(110)
+    found = re.findall(r"cmdstat_([\w.]+):calls=([1-9]\d*)", info.decode())
+    assert {name: int(count) for name, count in found if name != "info"} == calls
+
+
+def test_the_slow_log_has_the_command_of_a_session(served: Served) -> None:
+    client = at_master(served)
+    session = client.ask("FPL.SESSION OPEN").split()[-1].decode().lstrip("+")
+    assert client.ask("CONFIG SET slowlog-log-slower-than 0") == OK
+    assert client.ask(f"FPL.SESSION {session} 1 RPUSH list{' x' * 40}") == b":40\r\n"
+    entry = client.ask("SLOWLOG GET 1")
+    assert b"*29\r\n$5\r\nRPUSH\r\n" in entry and b"(14 more arguments)" in entry and session.encode() not in entry
 
 
 def test_a_monitor_sees_a_queued_session_as_it_is(served: Served) -> None:

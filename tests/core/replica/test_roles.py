@@ -176,7 +176,7 @@ FAILURES = {  # requests, and what all replicas together count of their errors: 
     "MULTI; GET k; EXEC; GET k": {},
     "MULTI; EVAL return(1) 0; INCR k; SELECT 99; EXEC": {"ERR": 2, "incr": 1, "select": 1},
     "FPL.MULTIOP THEN 2 INCR k THEN 2 GET k": {"ERR": 1},
-    "FPL.SESSION none 1 INCR k": {"NOSESSION": 1, "fpl.session": 1},
+    "FPL.SESSION none 1 INCR k": {"NOSESSION": 1, "incr": 1},
     "RESTORE k 0 x; GET": {"BUSYKEY": 1, "restore": 1, "ERR": 1},
 }
 

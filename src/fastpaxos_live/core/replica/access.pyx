@@ -165,7 +165,7 @@ cdef bint access_check_request(ReplicaState *replica, Client *c) noexcept nogil:
         replica.access.demand.work = PATTERN_WORK_MAX
         reason = access_request(&replica.access, c.grant, &q, 0, q.argc, is_valid)
         access_charge(replica)
-    if not reason and not (is_valid and resp_commands[c.request.command - 1].encode == resp_session):
+    if not reason and not (is_valid and resp_commands[resp_command_at(&q, 0) - 1].encode == resp_session):
         return True
     if not reason and access_bind_session(c, &q):
         return True

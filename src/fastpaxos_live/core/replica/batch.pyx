@@ -305,7 +305,7 @@ cdef void replica_deliver(void *self, uint64_t instance, const char *value, size
                 at = <size_t>(marks_apply(replica, &ahead, value, size) - value)
             while at < size:
                 db_run_next(&replica.dbs, &ahead, value + at, replica.time_ms, 2, NULL)
-                replica_lap_applied(replica, SUBJECT_OPERATIONS + db_op_code(value + at), &handled)
+                replica_lap_logged(replica, value + at, &handled)
                 at += db_op_size(value + at)
             replica.dbs.publish = messages_publish
     elif replica.dbs.level >= LEVEL_PRIMARY_ORDER:   # a no-op or stale batch may displace one that later batches need
@@ -355,6 +355,11 @@ cdef inline void replica_lap_applied(ReplicaState *replica, uint32_t subject, ui
     if log_wants_lap(&replica.log, replica.dbs.handled - handled[0]):
         log_lap(&replica.log, DOING_APPLY, subject, replica.dbs.handled - handled[0])
         handled[0] = replica.dbs.handled
+
+
+cdef inline void replica_lap_logged(ReplicaState *replica, const char *op, uint64_t *handled) noexcept nogil:
+    # Do the same for an operation of another master, whose command is unknown here.
+    replica_lap_applied(replica, SUBJECT_OPERATIONS + db_op_code(db_request(op)), handled)
 
 
 cdef bint replica_lap_part(void *replica, const char *part, uint64_t work) noexcept nogil:

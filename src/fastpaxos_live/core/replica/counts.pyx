@@ -40,6 +40,26 @@ cdef inline void count_request(Counts *n, uint16_t command, bint error, bint rej
     n.failed[command] += error
 
 
+cdef inline uint16_t resp_command_at(const RespRequest *q, uint32_t at) noexcept nogil:
+    # Return the command that an argument names, as resp_encode numbers it. It must exist.
+    cdef RespName name
+    resp_word(q, at, &name)
+    return <uint16_t>(1 + (resp_row(&name) - resp_commands))
+
+
+cdef void count_parts(Counts *n, const RespRequest *q, uint32_t at) noexcept nogil:
+    # Count the commands of a valid MultiOp, from this argument on. So the first letter tells each word of its syntax.
+    cdef int64_t count = 0
+    cdef char subject
+    while at < q.argc and resp_text(q, at)[0] | 32 == c'i':
+        subject = resp_text(q, at + 1)[0] | 32
+        at += 5 if subject == c'v' else 4 if subject == c'e' else 3
+    while at < q.argc and resp_text(q, at)[0] | 32 in (c't', c'e'):
+        resp_integer(q, at + 1, &count)
+        count_request(n, resp_command_at(q, at + 2), False, False)
+        at += 2 + <uint32_t>count
+
+
 cdef inline void count_refused(Counts *n, uint16_t command) noexcept nogil:
     # Count a request as rejected that was counted as a call.
     debug_expect(n.calls[command] > 0, b"a refused request must have been counted as a call")

@@ -97,8 +97,10 @@ cdef const char *marks_find(const char *value, size_t size) noexcept nogil:
 cdef inline const char *marks_run_until(
     ReplicaState *replica, DbPrefetch *ahead, const char *at, const char *end
 ) noexcept nogil:
+    cdef uint64_t handled = replica.dbs.handled
     while at < end:
         db_run_next(&replica.dbs, ahead, at, replica.time_ms, 2, NULL)
+        replica_lap_logged(replica, at, &handled)
         at += db_op_size(at)
     return at
 

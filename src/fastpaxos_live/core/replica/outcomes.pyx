@@ -138,13 +138,14 @@ cdef inline Text outcomes_run(ReplicaState *replica, DbPrefetch *ahead, const ch
 cdef const char *outcomes_run_unasked(ReplicaState *replica, DbPrefetch *ahead, const char *at) noexcept nogil:
     # Execute all requests of the present mark, which another replica counts. Return where the writes go on.
     cdef Outcomes *all = &replica.outcomes
-    cdef uint64_t hits = replica.dbs.shared.hits, misses = replica.dbs.shared.misses
+    cdef uint64_t hits = replica.dbs.shared.hits, misses = replica.dbs.shared.misses, handled = replica.dbs.handled
     debug_expect(at <= ahead.end, b"a mark's place must be within its entry")
     replica.messages.is_asked = True
     if all.read != NULL:
         outcomes_run(replica, ahead, all.read)
     while all.left and at < ahead.end:
         outcomes_run(replica, ahead, at)
+        replica_lap_logged(replica, at, &handled)
         at += db_op_size(at)
     replica.dbs.shared.hits, replica.dbs.shared.misses, replica.messages.is_asked, all.left = hits, misses, False, 0
     buf_clear(&replica.dbs.shared.failures)

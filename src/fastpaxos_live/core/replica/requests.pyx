@@ -223,7 +223,26 @@ cdef bint replica_take_other(ReplicaState *replica, Client *c) noexcept nogil:
             replica_charge(replica, request_size(c))
         taken = transaction_take(replica, c)
     request_note_needs(replica, c)
+    if c.request.kind <= RESP_WRITE:
+        request_unwrap(replica, c)
     return taken
+
+
+cdef inline void request_unwrap(ReplicaState *replica, Client *c) noexcept nogil:
+    # Let statistics, SLOWLOG and profiles have the commands that the client means. A session's request goes by its own
+    # command from here on, and those of a MultiOp count like those of a transaction.
+    cdef uint32_t at = 0
+    cdef RespRequest q
+    cdef RespName name
+    q.parser, q.data, q.argc = &c.parser, c.input.data + c.input.start, c.parser.argc
+    if resp_commands[c.request.command - 1].encode == resp_session and q.argc > 3:
+        resp_option(&q, 1, &name)
+        if q.argc == 5 and resp_is(&name, b"SETTLE"):
+            return
+        at = 3
+        c.request.command = resp_command_at(&q, at)
+    if resp_commands[c.request.command - 1].encode == resp_multiop and not c.peer:
+        count_parts(&replica.counts, &q, at + 1)
 
 
 cdef inline void request_note_needs(ReplicaState *replica, Client *c) noexcept nogil:

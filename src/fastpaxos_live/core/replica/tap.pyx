@@ -85,7 +85,6 @@ cdef void tap_begin_audit(Tap *tap) noexcept nogil:
     tap.audits[resp_command_named(b"FLUSHDB")] = AUDIT_REQUEST
     tap.audits[resp_command_named(b"SWAPDB")] = AUDIT_REQUEST
     tap.audits[resp_command_named(b"FPL.MULTIOP")] = AUDIT_PARTS
-    tap.audits[resp_command_named(b"FPL.SESSION")] = AUDIT_PARTS
     tap_arm(tap)
 
 

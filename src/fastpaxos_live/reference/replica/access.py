@@ -165,7 +165,7 @@ class Access:
         # A request with an error executes none of the commands in it.
         demands = demands_in(client.parser.args, operation_of, nested=client.kind != REPLY)
         error = self._error(client, demands, client.transaction != machine.TRANSACTION_OUTSIDE)
-        if not error and client.command == "fpl.session" and client.kind != REPLY:
+        if not error and client.parser.args[0].upper() == b"FPL.SESSION" and client.kind != REPLY:
             error = _bind_session(client)
         if not error:
             return True

@@ -1,7 +1,8 @@
 """Counters of clients' requests, for INFO.
 
 A request counts at the replica that its client is connected to. Errors, hits and misses count at the replica that makes
-the reply: for forwarded requests, that is the master. The commands of a transaction count like others.
+the reply: for forwarded requests, that is the master. The commands of a transaction, a MultiOp or a session
+count like others.
 """
 
 from ...codec.refusals import limit_of
@@ -48,6 +49,15 @@ class Counts:
         _add(self.calls, command)
         if error:
             _add(self.failed, command)
+
+    def parts(self, args: list[bytes]) -> None:
+        """Count the commands of a valid MultiOp. So the first letter tells each word of its syntax."""
+        at = 1
+        while at < len(args) and args[at][:1] in b"Ii":
+            at += {b"V": 5, b"E": 4}.get(args[at + 1][:1].upper(), 3)
+        while at < len(args) and args[at][:1] in b"TtEe":
+            self.request(args[at + 2].lower().decode(), False, False)
+            at += 2 + int(args[at + 1])
 
     def refuse(self, command: str) -> None:
         """Count a request as rejected that was counted as a call."""

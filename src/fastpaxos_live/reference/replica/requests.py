@@ -20,7 +20,7 @@ from ...spec.operations import OP_MULTIOP, OP_SESSION, PUBLISHES, SCRIPTS
 from ..commands.dispatch import COMMANDS, encode
 from ..commands.parse import BROKEN, MORE, TOO_LARGE
 from ..commands.reply_bounds import read_work, takes_long
-from ..commands.request import ALIEN, CALL, NOTHING, READ, REPLY, SELECT, UNWATCH, WATCH, WRITE
+from ..commands.request import ALIEN, CALL, NOTHING, READ, REPLY, SELECT, UNWATCH, WATCH, WRITE, option_of
 from ..log.paxos import PaxosLog
 from ..store.databases import Databases
 from . import connection as machine
@@ -191,6 +191,7 @@ class Requests:
                 self.replies.pushes.follow_caching(client)
         if client.kind in (READ, WRITE):
             client.needs |= self._needs_of(client)
+            _unwrap(client)
         elif client.kind == REPLY and client.command in _UNFOLDING and client.data[:1] == b"-":
             self.scheduler.charge(WORK_REFUSED)
             self.scheduler.heaviest = max(self.scheduler.heaviest, WORK_REFUSED)
@@ -406,3 +407,14 @@ class Requests:
             self.replies.omit(client)
         self.clients.touch(client)
         self.scheduler.queue(client)
+
+
+def _unwrap(client: Client) -> None:
+    # Lets statistics, SLOWLOG and profiles have the commands that the client means. A session's request goes by its own
+    # command from here on, and those of a MultiOp count like those of a transaction.
+    args = client.parser.args
+    if client.command == "fpl.session" and len(args) > 3 and (len(args), option_of(args[1])) != (5, b"SETTLE"):
+        args = args[3:]
+        client.command = args[0].lower().decode()
+    if client.command == "fpl.multiop" and not client.peer:
+        client.counts.parts(args)

@@ -84,7 +84,7 @@ class Tap:
     def _audit_request(self, client: Client) -> None:
         if client.command in ("flushall", "flushdb", "swapdb"):
             self._audit(client, client.command)
-        elif client.command in ("fpl.multiop", "fpl.session") and client.kind == WRITE:
+        elif client.command == "fpl.multiop" and client.kind == WRITE:
             self.audit_parts(client, client.data)
 
     def audit_parts(self, client: Client, operation: bytes) -> None:

@@ -28,10 +28,14 @@ def is_refusal(error: bytes) -> bool:
     return error.startswith(REFUSALS)
 
 
+def session_words(args: list[bytes]) -> int:
+    """Return how many words of a request only put its command into a session."""
+    return 3 * (args[0].lower() == b"fpl.session" and len(args) > 3 and args[1][:1].isdigit())
+
+
 def unwrapped(args: list[bytes]) -> list[list[bytes]]:
     """Return a request that was accepted as the requests that a client of Redis would have sent for it."""
-    if args[0].lower() == b"fpl.session" and len(args) > 3 and args[1][:1].isdigit():
-        args = args[3:]
+    args = args[session_words(args) :]
     if args[0].lower() != b"fpl.multiop":
         return [args]
     found, at = [], 1

@@ -27,8 +27,8 @@ def shortened(args: list[bytes], sizes: list[int], count: int) -> list[bytes]:
         arg if size <= TIMED_BYTES_MAX else b"%b... (%d more bytes)" % (arg[:TIMED_BYTES_MAX], size - TIMED_BYTES_MAX)
         for arg, size in zip(args[:TIMED_ARGUMENTS_MAX], sizes, strict=False)
     ]
-    if count > TIMED_ARGUMENTS_MAX:
-        kept[-1] = b"... (%d more arguments)" % (count - TIMED_ARGUMENTS_MAX + 1)
+    if count > len(kept):
+        kept[-1] = b"... (%d more arguments)" % (count - len(kept) + 1)
     return kept
 
 

@@ -11,7 +11,7 @@ from ..rate_limit import LogLimit
 from ..system import System
 from .monitor import Monitors
 from .pause import ClientPause
-from .requests import FLAGS, is_refusal, redacted, unwrapped
+from .requests import FLAGS, is_refusal, redacted, session_words, unwrapped
 from .slowlog import SlowLog, shortened
 from .spikes import Spikes
 from .timings import Timing
@@ -19,6 +19,7 @@ from .timings import Timing
 SAMPLE_US = 20_000  # between two samples of a command
 EVERY_US = 1000  # with `slowlog-log-slower-than` up to this, every request is timed
 NEVER_QUEUED = ("multi", "watch")
+_SCRIPTS = frozenset(f"{name}{mode}" for name in ("eval", "evalsha", "fcall") for mode in ("", "_ro"))
 TOOL_SETTINGS = (
     "slowlog-log-slower-than",
     "slowlog-max-len",
@@ -132,14 +133,17 @@ class Tools:
         if not self.monitors.conns:
             return
         source = self._address_of(peer) if peer else self._clients[conn].address
-        for part in inner:
-            self.monitors.show(source, database, part[0].lower().decode(), part)
-        if name == "exec":
-            self._show_scripted(scripted)
+        names = [*(part[0].lower().decode() for part in inner), name]
+        # The calls of scripts come before EXEC, and in a pipeline behind its last script.
+        scripts = (at for at, one in enumerate(names, 1) if one in _SCRIPTS)
+        calls_at = len(inner) if name == "exec" else max(scripts, default=len(names))
+        for at, part in enumerate(inner):
+            self._show_scripted(scripted * (at == calls_at))
+            self.monitors.show(source, database, names[at], part)
+        self._show_scripted(scripted * (calls_at == len(inner)))
         if not error or not is_refusal(error):
             self.monitors.show(source, database, name, args, conn if in_multi and name not in NEVER_QUEUED else None)
-        if scripted and name != "exec":
-            self._show_scripted(scripted)
+        self._show_scripted(scripted * (calls_at == len(names)))
 
     def _show_scripted(self, requests: list[Tapped]) -> None:
         for request in requests:
@@ -151,7 +155,8 @@ class Tools:
             self._sampled[timed.command] = timed.calls
             self.timings[timed.command].add(timed.took_us, calls, self.is_tracking)
         if timed.arguments:
-            args = shortened(redacted(timed.command, timed.arguments), timed.sizes, timed.argument_count)
+            at = session_words(timed.arguments)
+            args = shortened(redacted(timed.command, timed.arguments[at:]), timed.sizes[at:], timed.argument_count - at)
             self._on_slow(self._clients[timed.conn], timed.command, timed.took_us, args)
 
     def _on_slow(self, client: Caller, command: str, took_us: int, args: list[bytes]) -> None:
