@@ -16,6 +16,7 @@ from ..load import real
 ASKED_MAX = 1000  # keys
 ASKING_S = 5.0  # after which no further key is asked for
 REPLY_S = 10.0
+CHANNELS = -1  # in place of a database: the key is a channel, whose length is the number of its subscribers
 KEY_BYTES = 56  # of MEMORY USAGE that are neither the key nor its contents, about
 _LENGTHS = {"string": b"STRLEN", "hash": b"HLEN", "list": b"LLEN", "set": b"SCARD", "zset": b"ZCARD", "stream": b"XLEN"}
 # What an element takes besides its bytes, by the encoding of its collection. The others are compact.
@@ -64,9 +65,12 @@ class Asking:
         try:
             self._sock.sendall(request(*words))
             line = self._replies.readline(1000)
+            if line == b"*2\r\n":  # a channel, and its subscribers
+                self._replies.read(int(self._replies.readline(20)[1:]) + 2)
+                line = self._replies.readline(1000)
             if size := re.fullmatch(rb"\$(\d{1,6})\r\n", line):
                 return self._replies.read(int(size[1]) + 2)[:-2]
-        except OSError:
+        except OSError, ValueError:
             line = b""
         self.has_failed |= not line.endswith(b"\n") or line[:1] not in b"+-:$"
         return None if self.has_failed or line[:1] == b"-" else b"" if line[:1] == b"$" else line[1:].strip()
@@ -104,6 +108,10 @@ class Asking:
         return found
 
     def _key(self, database: int, key: bytes) -> Stored | None:
+        if database == CHANNELS:  # no server tells which patterns match, so any of them stands for one subscriber
+            count = _number(self._about(b"PUBSUB", b"NUMSUB", key))
+            patterns = 0 if count != 0 else _number(self._about(b"PUBSUB", b"NUMPAT")) or 0
+            return Stored("channel", length=None if count is None else count or min(1, patterns))
         if database != self._database and self._call(b"SELECT", b"%d" % database) is None:
             return None
         self._database = database

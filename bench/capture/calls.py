@@ -15,7 +15,6 @@ SERVER = "about the connection or the server"
 BEYOND = "reach beyond their keys"
 UNFIT = "can't be modelled"
 SCRIPTS = "scripts that call nothing that can be replayed"
-NOT_ON_DATA = (SERVER, BEYOND)
 
 BRACKETS = frozenset(("multi", "exec", "discard", "unwatch"))
 # In a cell, a script that makes one of these calls waits for the log even if it writes nothing. So its replay has them.
@@ -34,6 +33,8 @@ _TYPES = {
     "geo": "geo",
     "hyperloglog": "hll",
 }
+_PUBLISHING = ("publish", "spublish")
+_OF_MESSAGE = [TOKEN, Argument("channel", "key"), Argument("value", "string")]  # a channel is modelled like a key
 _COUNTING = frozenset("incr incrby incrbyfloat increx decr decrby".split())
 
 
@@ -57,6 +58,8 @@ class Call:
     @property
     def type(self) -> str:
         """What its keys must hold; "": anything."""
+        if self.name in _PUBLISHING:
+            return "channel"
         return "counter" if self.name in _COUNTING else _TYPES.get(COMMANDS[self.name].group, "")
 
 
@@ -112,16 +115,20 @@ def _request(sort: Sort, lines: list[Line]) -> tuple[list[Call], str, list[tuple
 
 def _by_name(name: str) -> str:
     # Returns why a command is left out whatever its arguments, or "".
-    if name == OTHER or name not in COMMANDS or name in _UNFIT or name.startswith("fpl."):
+    if name == OTHER or name not in COMMANDS or name in _UNFIT:
         return UNFIT
-    group = COMMANDS[name].group
-    if name in _BEYOND or group == "pubsub":
+    if name.startswith("fpl."):  # a cell shows the commands of sessions, and of MultiOps without tests, by themselves
+        return UNFIT if name in ("fpl.multiop", "fpl.version", "fpl.changes") else SERVER
+    if name in _BEYOND:
         return BEYOND
-    is_on_data = group in _TYPES or group in ("generic", "transactions") or name in EVALS
+    group = COMMANDS[name].group
+    is_on_data = group in _TYPES or group in ("generic", "transactions") or name in EVALS or name in _PUBLISHING
     return "" if is_on_data and not name.startswith("wait") else SERVER
 
 
 def _call(name: str, words: list[Word]) -> Call | str:
+    if name in _PUBLISHING:
+        return Call(name, [Word("publish", 7), *words[1:]], _OF_MESSAGE) if len(words) == 3 else UNFIT
     texts = [word.text for word in words]
     command, found = command_of(texts), meanings(texts)
     if command is None or found is None or not (name in BRACKETS or any(one.type == "key" for one in found)):

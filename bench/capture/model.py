@@ -20,7 +20,7 @@ from ..load.real import Counts
 from ..load.workload import DIGITS, KEY, Keyspace, Words
 from ..load.workload_file import NTH, VALUE_BYTES_MAX
 from . import lives
-from .asking import Ask
+from .asking import CHANNELS, Ask
 from .calls import SERVER, UNFIT, Call, Seen, seen_in
 from .parts import DELETING, LENGTH_MAX, Family, Kind, Slot
 from .patterns import Patterns, fitted
@@ -60,7 +60,7 @@ _EXACT = frozenset(("numkeys", "numfields", "numids"))  # the file shows them an
 _SPECIAL = frozenset(("-inf", "+inf", "inf", "-", "+", "$", ">"))
 _ONLY_WRITING = frozenset(
     "set setex psetex setnx mset msetnx msetex del unlink incr incrby decr decrby incrbyfloat lpush rpush sadd zadd "
-    "hset hmset xadd pfadd geoadd expire pexpire expireat pexpireat watch".split()
+    "hset hmset xadd pfadd geoadd expire pexpire expireat pexpireat watch publish spublish".split()
 )
 _ON_COUNTERS = frozenset("get getset getex getdel set setex psetex setnx mget".split())
 _OF_GROUPS = frozenset("xreadgroup xack xackdel xnack xpending xclaim xautoclaim".split())
@@ -88,9 +88,9 @@ class Model:
         self._families = _families(seen, allowed)
         self.kinds = self._kinds(seen)
         self.families = [*dict.fromkeys(family for kind in self.kinds for family in kind.families())]
-        for family in self.families if ask else ():
-            assert ask is not None
-            family.learn(ask(_asked_keys(family)))
+        for family in self.families:
+            if ask and "spublish" not in family.commands:
+                family.learn(ask(_asked_keys(family)))
         self._follow_lives(real)
         for kind in self.kinds:
             _write_commands(kind)
@@ -330,6 +330,7 @@ def _numbered(family: Family, member: str) -> str:
 def _reply_bytes(kind: Kind) -> float:
     total = 5.0 * len(kind.usual)
     for name, family in kind.keys():
+        total += kind.subscribers * (fmean(family.value_sizes()) + 50) if family.type == "channel" else 0
         value = fmean(family.value_sizes()) + 7 if family.type in ("string", "hash", "list") else 0
         whole = family.members_of_each() * (value + family.member_bytes + 6) if name in _RETURNING_ALL else 0
         total += (1 - kind.misses) * (not family.is_absent) * (value if name in _RETURNING_ONE else whole)
@@ -343,7 +344,7 @@ def _families(seen: Sequence[Seen], allowed: Collection[str]) -> dict[tuple[str,
     of_key: dict[str, str] = {}
     of_pattern: dict[str, Counter[str]] = defaultdict(Counter)
     for call in calls:
-        for key in call.keys() if call.type else ():
+        for key in call.keys() if call.type not in ("", "channel") else ():
             of_key[key] = "counter" if of_key.get(key) == "counter" and call.type == "string" else call.type
     # A short capture sees many counters only as they are set or read. Their pattern shows what they are.
     counting = {patterns[key] for key, kind in of_key.items() if kind == "counter"}
@@ -366,7 +367,7 @@ def _families(seen: Sequence[Seen], allowed: Collection[str]) -> dict[tuple[str,
                 named.add(pattern)
             found[call.name, key] = family = families[pattern, kind]
             family.uses[key] += not request.is_repeat
-            family.databases[key] = request.database
+            family.databases[key] = CHANNELS if kind == "channel" else request.database
             family.commands.add(call.name)
         if keys := call.keys():
             _note_contents(call, [found[call.name, key] for key in keys], keys[0], groups)

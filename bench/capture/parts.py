@@ -11,6 +11,7 @@ from fastpaxos_live.spec.commands import COMMANDS
 
 from ..load.redis_benchmark import VALUE_BYTES
 from ..load.workload import DIGITS, KEY, Request, Words
+from ..load.workload_file import SUBSCRIBERS_MAX
 from .asking import Stored
 from .patterns import ID, PREFIX
 from .trips import Sort
@@ -49,6 +50,7 @@ class Family:
     present: float | None = None  # the share that exists
     length: int = 0  # of a collection
     stored_bytes: float | None = None  # of a value, an element or a member
+    subscribers: int | None = None  # of each channel
     # What the requests do to its keys:
     share_left: float = 1.0  # that exists in a replay, where they are written and deleted at random
     is_trimmed: bool = False  # they grow only until others take their place
@@ -136,6 +138,10 @@ class Family:
 
     def learn(self, found: Sequence[Stored]) -> None:
         """Take what the server has told about some of its keys."""
+        if self.type == "channel":
+            counts = [one.length for one in found if one.length is not None]
+            self.subscribers = max(int(any(counts)), min(round(fmean(counts)), SUBSCRIBERS_MAX)) if counts else None
+            return
         there = [one for one in found if one.type != "none"]
         self.present = len(there) / len(found) if found else None
         if not any(one.bytes or one.length is not None for one in there) or self.type in ("counter", "hll"):
@@ -190,6 +196,12 @@ class Kind:
     def may_write(self) -> bool:
         """Whether its request in the workload may enter the log."""
         return bool(self.script) or Request(tuple(self.commands)).may_write
+
+    @property
+    def subscribers(self) -> int:
+        """How many get each of its messages; one, unless the server has told."""
+        counts = [family.subscribers for family in self.families() if family.type == "channel"]
+        return max((1 if count is None else count for count in counts), default=0)
 
     def names(self) -> list[str]:
         """Return the names of its commands, also those of its scripts."""

@@ -10,19 +10,22 @@ from statistics import median_low
 from textwrap import wrap
 from typing import Any
 
+from fastpaxos_live.spec.commands import COMMANDS
+
 from ..load.generator import FIELD_DATA
 from ..load.workload import Words, encode
 from ..load.workload_file import VALUE_BYTES_MAX
-from .calls import NOT_ON_DATA
+from .calls import SERVER
 from .model import BACKLOG, BLOCK_MS, ELEMENTS, FILL_BYTES_MAX, KEPT, LIFETIME_S, Model
 from .parts import Kind
-from .traffic import OTHER, Traffic
+from .traffic import INCOMPLETE, OTHER, Traffic
 from .trips import SOCKET
 
 CLIENTS_MAX = 200  # more are mostly connections that did not last
 SOCKET_CLIENTS = 50  # of a Unix socket, where all have the same name
 SHARED_MAX = 4  # if so few connections carry nearly all commands of those that never block, they count as shared
 COLUMNS = 118
+LACKING_SHARE_MAX = 0.05  # of the commands on data
 
 _BLOCKING = frozenset("blpop brpop blmove brpoplpush blmpop bzpopmin bzpopmax bzmpop xread xreadgroup".split())
 _EXPIRING = frozenset("set setex psetex getex expire pexpire".split())
@@ -42,7 +45,8 @@ def summary(model: Model, traffic: Traffic, seconds: float) -> dict[str, Any]:
     for kind in model.kinds:
         for name in kind.names():
             modelled[name] += kind.weight  # type: ignore[assignment]
-    on_data = modelled.total() + sum(count for (_, why), count in model.left_out.items() if why not in NOT_ON_DATA)
+    on_data = modelled.total() + sum(count for (_, why), count in model.left_out.items() if why != SERVER)
+    writes = (name for name, why in model.left_out if why not in (SERVER, INCOMPLETE) and _may_write(name))
     left_out: dict[str, dict[str, float]] = {}
     for (name, why), count in model.left_out.most_common():
         left_out.setdefault(why, {})["other commands" if name == OTHER else name.upper()] = count / traffic.commands
@@ -58,11 +62,25 @@ def summary(model: Model, traffic: Traffic, seconds: float) -> dict[str, Any]:
         "modelled_share": modelled.total() / on_data if on_data else 0.0,
         "modelled": {name.upper(): count / traffic.commands for name, count in modelled.most_common()},
         "left_out": left_out,
+        "lacking_writes": sorted({name.upper() for name in writes}),
         "guessed": [*about_clients, *_about_data(model), *_about_requests(model, traffic)],
         "overlap": overlap,
         "pipeline": model.pipeline,
         "real": model.real and asdict(model.real),
     }
+
+
+def _may_write(name: str) -> bool:
+    rows = (COMMANDS[name], *COMMANDS[name].subcommands) if name in COMMANDS else ()
+    return name == "fpl.multiop" or any("write" in row.flags.split() for row in rows)
+
+
+def lack(found: dict[str, Any]) -> str:
+    """Return a warning if the workload of a summary lacks much of its traffic, or any write; else ""."""
+    share, writes = 1 - found["modelled_share"], found["lacking_writes"]
+    parts = [f"{_percent(share)} of the commands on data"] * (share > LACKING_SHARE_MAX)
+    parts += [f"the writes of {', '.join(writes)}"] * bool(writes)
+    return f"Incomplete: the workload lacks {', and '.join(parts)}." if parts else ""
 
 
 def _about_clients(model: Model, overlap: bool, has_socket: bool) -> Iterator[str]:
@@ -83,7 +101,8 @@ def _about_clients(model: Model, overlap: bool, has_socket: bool) -> Iterator[st
 
 
 def _about_data(model: Model) -> Iterator[str]:
-    real, unasked = model.real, [family for family in model.families if family.present is None]
+    real, families = model.real, [family for family in model.families if family.type != "channel"]
+    unasked = [family for family in families if family.present is None]
     stored = f"; the server has {model.stored_keys:,} keys in all" * bool(model.stored_keys)
     yield f"the number of keys and their skew, from how often keys were seen again{stored}"
     if real is None or real.hit_rate is None:
@@ -92,7 +111,7 @@ def _about_data(model: Model) -> Iterator[str]:
         yield "which reads miss and which writes add keys; the server has counted how many do"
     if real is None:
         yield "which writes add keys, from how many keys were first seen in one"
-    if len(unasked) < len(model.families):
+    if len(unasked) < len(families):
         yield "the sizes of stored data, from the lengths or the memory of a few keys of each pattern"
     if unasked:
         yield "a value that is only read has the size of those that were written to such keys, or else 100 bytes"
@@ -106,10 +125,13 @@ def _about_requests(model: Model, traffic: Traffic) -> Iterator[str]:
     names = {name for kind in model.kinds for name in kind.names()}
     if "evalsha" in names:
         yield "a script makes its calls but computes nothing, so the real one costs more"
-        if "publish" in names:
+        if any(words[:2] == ("PUBLISH", "CAPTURE") for kind in model.kinds for words in kind.commands):
             yield "a script publishes one byte to the channel CAPTURE, in place of its message"
         if any("fcall" in sort for sort in traffic.strata):
             yield "a script stands for FCALL. If the function only reads, a cell needs FCALL_RO to be as fast"
+    if channels := [family for family in model.families if family.type == "channel"]:
+        is_told = all(family.subscribers is not None for family in channels)
+        yield "the subscribers, from those of a few channels at this server" if is_told else "one subscriber a channel"
     if {family.type for family in model.families} & {"zset", "geo"}:
         yield "scores and places are random, and a range of scores has a thousandth of them"
     if any(family.type == "stream" for family in model.families):
@@ -126,6 +148,7 @@ def _about_requests(model: Model, traffic: Traffic) -> Iterator[str]:
 
 def report(found: dict[str, Any]) -> Iterator[str]:
     """Yield the lines that describe a summary."""
+    yield from wrap(lack(found), COLUMNS)
     yield from wrap(
         f"{found['commands']:,} commands in {found['seconds']:.3g} s. {_percent(found['modelled_share'])} of those on "
         f"data are modelled: {_shares(found['modelled'])}.",
@@ -188,6 +211,7 @@ def _request(kind: Kind) -> Iterator[str]:
     yield f"name = {json.dumps('script: ' * bool(kind.script) + f'{name} {key}'[:60])}"
     yield from _script(kind) if kind.script == "source" else [f"command = {_commands([*_with_evals(kind)])}"]
     yield from [f'keyspace = "{kind.keyspace}"'] * bool(kind.keyspace)
+    yield from [f"subscribers = {kind.subscribers}"] * bool(kind.subscribers)
     for key, share in ("new_keys", kind.new_keys), ("misses", kind.misses):
         yield from [f"{key} = {share:.3g}"] * (share >= 0.001)
 

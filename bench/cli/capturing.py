@@ -79,10 +79,16 @@ def capture(
     except (LoadError, OSError) as error:
         fail(str(error), 1)
     if as_json:
+        if lack := text.lack(found):
+            warn(lack)
         print(json.dumps(found | {"file": str(out)}))
         return
     print(*text.report(found), "", sep="\n")
-    print(f"Read and edit {escape(str(out))}, and then: {program()} sweep --quick --workload {shlex.quote(str(out))}")
+    if text.lack(found):
+        print(f"Add what is missing to {escape(str(out))}, or load a sweep with your program: `sweep --run`")
+    else:
+        sweep = f"{program()} sweep --quick --workload {shlex.quote(str(out))}"
+        print(f"Read and edit {escape(str(out))}, and then: {sweep}")
 
 
 @contextmanager

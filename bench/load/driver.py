@@ -29,6 +29,7 @@ from .errors import LoadError
 from .generator import BUFFERS_MAX, CONNECT_S, Kind, Measured
 from .reconnection import Reconnection
 from .redis_benchmark import SetupError
+from .subscribers import Subscribers, subscriptions
 from .workload import DIGITS, FIELDS, KEY, KEY_BYTES, RANGED, Request, Words, Workload, encode, first_key, rendered
 
 FILL_S = 60.0  # for the replies to one pipeline
@@ -60,12 +61,24 @@ class Driver:
         self._servers = servers
         self._login = login or Login()
         self._sockets: dict[Server, list[socket.socket]] = {server: [] for server in servers}
+        self._subscribers: Subscribers | None = None
 
     def close(self) -> None:
         """Close the connections. A later measurement makes new ones."""
+        self._subscribe([])
         for sockets in self._sockets.values():
             while sockets:
                 sockets.pop().close()
+
+    def _subscribe(self, requests: list[bytes]) -> int:
+        # Keeps just these subscribers connected, and returns the bytes that they have got.
+        if self._subscribers and (self._subscribers.requests != requests or not self._subscribers.is_whole):
+            self._subscribers.close()
+            self._subscribers = None
+        if requests and not self._subscribers:
+            raise_file_limit(len(requests), len(os.listdir("/proc/self/fd")), warns=False)
+            self._subscribers = Subscribers(requests, partial(connect, self._servers[0].address, self._login))
+        return self._subscribers.received_bytes if self._subscribers else 0
 
     def move_to(self, servers: Sequence[Server]) -> None:
         """Go on with the same data at other servers."""
@@ -139,7 +152,7 @@ class Driver:
             options["tail"] = request(b"WAIT", b"%d" % wait_replicas, b"%d" % generator.WAIT_MS)
             options["tail_min"] = wait_replicas
         bursts = bytes_max / workload.pipeline_bytes()
-        jobs = []
+        jobs, heard = [], self._subscribe(subscriptions(workload))
         with ExitStack() as stack:
             for server, sockets, kinds, share in self._threads(workload):
                 own = {"rate": workload.rate * share, **_tls_options(sockets)}
@@ -151,6 +164,8 @@ class Driver:
                     own["reconnect"] = stack.enter_context(closing(Reconnection(again, sockets))).take
                 jobs.append(partial(generator.run_loop, sockets, kinds, **options, **own))
             found = generator.merged(_together(jobs, stop))
+        if self._subscribers:
+            found = replace(found, received_bytes=found.received_bytes + self._subscribers.received_bytes - heard)
         if found.late or found.lost:  # replies may still come, which the next measurement would take for its own
             self.close()
         return generator.with_answers(found)

@@ -72,6 +72,7 @@ class Request:
     new_keys: float = 0.0  # the share of its drawn keys that are new
     misses: float = 0.0  # ... and that nothing has written
     pipeline: int = 0  # requests in each pipeline that has it; 0: as many as the workload's shape has
+    subscribers: int = 0  # connections that get each message of its PUBLISH
 
     @classmethod
     def of_script(cls, source: str, keys: Sequence[str], arguments: Sequence[str]) -> Request:
@@ -81,6 +82,10 @@ class Request:
 
     def __str__(self) -> str:
         return self.name or " + ".join(dict.fromkeys(full_name(words).upper() for words in self.commands))
+
+    def channels(self) -> list[str]:
+        """Return the channels to which it publishes."""
+        return [words[1] for words in self.commands if words[0].lower() == "publish"]
 
     @property
     def may_block(self) -> bool:
@@ -275,6 +280,12 @@ def range_of(placeholder: re.Match[str]) -> tuple[int, int]:
 def first_key(commands: Sequence[Words]) -> str:
     """Return the first key that these commands name, with its FIELDS; "" if they name none."""
     return next((words[at] for words in commands for at in _key_positions(words)), "")
+
+
+def channel_pattern(channel: str) -> str:
+    """Return the pattern for PSUBSCRIBE of a channel with placeholders; "" for any other."""
+    literal = re.sub(r"[][*?\\]", r"\\\g<0>", channel)
+    return _PLACEHOLDER.sub("*", literal) if _PLACEHOLDER.search(channel) else ""
 
 
 def _argument(word: str, value_bytes: int) -> tuple[bytes, list[tuple[int, ...]]]:

@@ -31,6 +31,7 @@ KEYS_MAX = 10**12
 ZIPF_KEYS_MAX = 10**8  # the table of a skewed distribution is computed from all keys
 THREADS_MAX = 256
 CLIENTS_MAX = 10_000
+SUBSCRIBERS_MAX = 500
 SCALED_CLIENTS_MAX = 1000  # further ones would mostly burden the machine that the load shares with the cell
 WORDS_MAX = 1 << 20  # that the repetitions of a file may make
 NTH = "__nth__"
@@ -98,6 +99,7 @@ class _Request(Struct):
     new_keys: Annotated[float, _number(0, 1)] = 0.0
     misses: Annotated[float, _number(0, 1)] = 0.0
     pipeline: Annotated[int, Meta(ge=1, le=CLIENTS_MAX)] = 0
+    subscribers: Annotated[int, Meta(ge=0, le=SUBSCRIBERS_MAX)] = 0
 
 
 _Count = Annotated[int, Meta(ge=0, le=10**18)] | None
@@ -342,7 +344,9 @@ class _File:
         name = escape(found.name) or request.name
         if found.new_keys + found.misses > 1:
             raise InputError(f"{self._where(number, 'misses')}: `new_keys` and `misses` are shares of at most 1 in all")
-        same = "weight", "value_bytes", "keyspace", "new_keys", "misses", "pipeline"
+        if found.subscribers and not request.channels():
+            raise InputError(f"{self._where(number, 'subscribers')}: `subscribers` needs a `command` with PUBLISH")
+        same = "weight", "value_bytes", "keyspace", "new_keys", "misses", "pipeline", "subscribers"
         return replace(request, name=name, **{key: getattr(found, key) for key in same})
 
     def _script(self, found: _Request, number: int) -> Request:

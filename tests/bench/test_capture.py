@@ -11,7 +11,7 @@ import threading
 import time
 import tracemalloc
 from collections import Counter
-from contextlib import closing, contextmanager, suppress
+from contextlib import ExitStack, closing, contextmanager, suppress
 from dataclasses import replace
 from itertools import takewhile
 from pathlib import Path
@@ -135,7 +135,8 @@ def test_a_cells_traffic_is_replayed_without_errors_and_without_its_secrets(tmp_
             client.get("the end")
             _, written, workload = capture(b"".join(takewhile(lambda one: b"the end" not in one, monitored)))
         assert not any(secret in written for secret in (MARK, NUMBER, NUMBER[:4]))
-        assert "100% of those on data" in written and "reach beyond their keys: " in written
+        assert "Incomplete" not in written and "reach beyond their keys: KEYS " in written
+        assert [one.subscribers for one in workload.requests if one.channels()] == [1]
         assert 'redis.call("PEXPIRE", KEYS[1], "7300000")' in written and written.count("script = ") == 2
         before = set(client.keys())
         with closing(Driver([Server(address)], login)) as sender:
@@ -269,7 +270,48 @@ def test_what_is_not_replayed_is_listed_with_its_share(capture):
     found, _, workload = capture(line(*one.split(), at=at) for at, one in enumerate([*commands, "SET a b"]))
     assert found["left_out"]["can't be modelled"] == {"RENAME": 0.1, "JSON.GET": 0.1, "other commands": 0.1}
     assert found["left_out"]["reach beyond their keys"] == {"FLUSHALL": 0.1} and found["modelled"] == {"GET": 0.2}
-    assert found["modelled_share"] == 2 / 8 and workload.unconfined() == []
+    assert found["modelled_share"] == 2 / 9 and workload.unconfined() == []
+
+
+@pytest.mark.parametrize(
+    ("more", "first"),
+    [
+        (["PING", "FPL.SESSION OPEN", "FPL.PROXY MASTER 9", "SUBSCRIBE news"] * 9, "136 commands"),
+        (["SCAN 0"] * 5, "105 commands"),
+        (["SCAN 0"] * 25, "Incomplete: the workload lacks 20% of the commands on data."),
+        (["RENAME a b"], "Incomplete: the workload lacks the writes of RENAME."),
+        (["FPL.MULTIOP IF ABSENT a THEN 2 DEL a"], "Incomplete: the workload lacks the writes of FPL.MULTIOP."),
+    ],
+)
+def test_a_capture_that_lacks_much_or_a_write_says_so_first(tmp_path, capsys, more, first):
+    (file := tmp_path / "lines.txt").write_text("".join(line(*one.split()) for one in ["GET a"] * 100 + more))
+    assert not app(["capture", str(file), "--out", str(tmp_path)], standalone_mode=False)
+    said = capsys.readouterr().out
+    assert said.startswith(first) and ("sweep --quick" in said) != first.startswith("Incomplete")
+
+
+def test_messages_are_replayed_to_as_many_subscribers(tmp_path):
+    def publish(_):
+        for channel in f"{MARK}:news", *(f"room:{MARK}{number}" for number in range(20)):
+            client.publish(channel, MARK * 25)
+
+    with Cell(tmp_path, 1, lease=LONG_LEASE, fsync="never") as cell, ExitStack() as stack:
+        client, address = cell.client(cell.master()), Address(HOST, cell.ports[1])
+        for _ in range(3):
+            stack.enter_context(client.pubsub()).subscribe(f"{MARK}:news")
+        stack.enter_context(client.pubsub()).psubscribe("room:*")
+        wait_until(lambda: client.publish(f"{MARK}:news", "") + client.pubsub_numpat() == 4, "the subscribers")
+        with sources.hearing(address, Login(), 1.0, lambda _: None, publish, True) as heard:
+            model = Model(heard.traffic, (), heard.real, heard.ask)
+        stack.close()
+        workload = workload_file.parse(written := text.file_text(model, text.summary(model, heard.traffic, 1)), "file")
+        assert MARK not in written and all(one.commands[0][2] == "__data:200__" for one in workload.requests)
+        wait_until(lambda: not client.pubsub_channels() and not client.pubsub_numpat(), "the subscribers to go")
+        with closing(Driver([Server(address)])) as sender:
+            sender.measure(replace(workload, rate=500), 0.1).flawless("the replay")
+            channels = {one.channels()[0].replace("__key__", "7"): one.subscribers for one in workload.requests}
+            assert sorted(channels.values()) == [1, 3]
+            assert {channel: client.publish(channel, "") for channel in channels} == channels
 
 
 def test_a_watch_stays_with_its_end(capture):

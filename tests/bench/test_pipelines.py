@@ -55,7 +55,7 @@ def model_of(lines, reads=None):
 
 
 def test_pipelines_and_single_requests_each_keep_their_depth(capture):
-    flush = ["HSET user f v", "PUBLISH news x", "EXPIRE user 60"] * 10
+    flush = ["HSET user f v", "PING", "EXPIRE user 60"] * 10
     workload = capture(traffic_of(flush, ["GET page"], ["GET page"], ["PING"]))[2]
     depths = {one.commands[0][0]: workload.depth_of(one) for one in workload.requests}
     assert depths == {"HSET": 20, "EXPIRE": 20, "GET": 1} and workload.shape.depth == 20

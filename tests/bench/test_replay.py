@@ -11,25 +11,29 @@ import subprocess
 import sys
 import threading
 import time
-from contextlib import closing, contextmanager, suppress
+from collections import Counter
+from contextlib import ExitStack, closing, contextmanager, suppress
 from functools import partial
 from pathlib import Path
 
 import pytest
+from bench.capture import text
 from bench.load import workload_file
 from bench.load.driver import Driver, Server
+from bench.systems import routes
 from bench.systems.contestants import redis_server
 from tests.kit import ROOT
 from tests.kit.programs import require_tool
 from tests.queues.test_queues import installed
 
-from fastpaxos_live.testing import HOST, LONG_LEASE, Cell, connect
+from fastpaxos_live.testing import HOST, LONG_LEASE, Cell, connect, wait_until
 from fastpaxos_live.text import Address
 
 APPS = Path(__file__).parent / "apps"
 MARK = "zqsecret"
 SECONDS = 5
-PROGRAMS = ("pages", "sessions", "limiter", "bullmq", "rq", "stream", "scores", "counters", "window")
+PROGRAMS = ("pages", "sessions", "limiter", "bullmq", "rq", "stream", "scores", "counters", "window", "chat")
+NOT_WITH_CLIENT = ("limiter", "bullmq", "scores")  # they make their own connections
 ON_CELLS = {"round_trips", "entry_operations"}
 NOISE = {"added_keys": 8, "added_bytes": 20_000}  # in a second; a smaller difference in growth is none
 
@@ -43,12 +47,13 @@ def command_of(name, port, *more):
         return [require_tool("node"), *map(str, words)], {"NODE_PATH": str(installed("bullmq") / "node_modules")}
     if name == "scores":
         return [sys.executable, "scores.py", *map(str, (port, *(more or [1800])))], {}
-    return [sys.executable, "steady.py", name, str(port)], {"PYTHONPATH": str(installed("rq"))} if name == "rq" else {}
+    variables = {"PYTHONPATH": str(installed("rq"))} if name == "rq" else {}
+    return [sys.executable, "steady.py", name, str(port), *more], variables
 
 
 @contextmanager
-def running(name, port):
-    command, variables = command_of(name, port)
+def running(name, port, *more):
+    command, variables = command_of(name, port, *more)
     with subprocess.Popen(command, cwd=APPS, env=os.environ | variables, stdout=subprocess.PIPE, text=True) as process:
         try:
             assert process.stdout.readline() == "ready\n"
@@ -206,3 +211,28 @@ def test_a_replay_has_the_figures_of_its_program_or_says_that_it_has_not(name, t
     named = {row["figure"] for row in result["likeness"] if row["replay_is"]}
     assert {one for one in unlike - {"commands"} if not is_alike(one, real, replay, 2, 0.2)} <= named
     assert ("Uncertain" in said) == bool(named)
+
+
+def shares_of(name, way, directory):
+    """Return the shares of the commands on data in a capture at a cell, which a program reaches in that way."""
+    with Cell(directory, 1, lease=LONG_LEASE, fsync="never") as cell, ExitStack() as stack:
+        port = own = cell.ports[cell.master()]
+        if way == "proxy":
+            port = stack.enter_context(routes.proxy(directory, None, [own]))
+        with running(name, port, *["Client"] * (way == "Client")):
+            if name == "pages":  # its share of writes falls until the first pages expire
+                wait_until(lambda: cell.info(1)["expired_keys"] > 50, "pages to expire")
+            out = directory / "capture.toml"
+            found = json.loads(bench("capture", f"{HOST}:{own}", "--seconds", 2 * SECONDS, "--out", out, "--json"))
+    assert MARK not in out.read_text() and not text.lack(found), found
+    return Counter({command: share / sum(found["modelled"].values()) for command, share in found["modelled"].items()})
+
+
+@pytest.mark.parametrize("name", PROGRAMS)
+def test_a_capture_has_the_same_commands_on_each_way_into_a_cell(name, tmp_path):
+    direct = shares_of(name, "direct", tmp_path / "direct")
+    for way in "proxy", *["Client"] * (name not in NOT_WITH_CLIENT):
+        shares = shares_of(name, way, tmp_path / way)
+        gap = max(abs(shares[command] - direct[command]) for command in shares | direct)
+        print(f"{name}, {way}: the shares differ by at most {100 * gap:.1f} points")
+        assert gap <= 0.05, (way, shares, direct)

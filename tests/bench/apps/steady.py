@@ -1,4 +1,7 @@
-"""python steady.py PROGRAM PORT: a small application, which runs until it is killed. Its functions describe them."""
+"""python steady.py PROGRAM PORT [Client]: a small application, which runs until it is killed.
+
+Its functions describe them. With `Client`, it uses that of this package in place of redis-py's.
+"""
 
 import random
 import secrets
@@ -9,7 +12,12 @@ import time
 import redis
 
 MARK = "zqsecret"
-client = redis.Redis(port=int(sys.argv[2]), protocol=2)
+if sys.argv[3:]:
+    from fastpaxos_live.client import Client
+
+    client = Client(f"127.0.0.1:{sys.argv[2]}", protocol=2)
+else:
+    client = redis.Redis(port=int(sys.argv[2]), protocol=2)
 
 
 def repeat(step, rate, threads):
@@ -105,6 +113,25 @@ def window():
     repeat(lambda: check([f"limit:{MARK}{random.randrange(20)}"]), 100, 8)
 
 
-{one.__name__: one for one in (pages, sessions, stream, rq, counters, window)}[sys.argv[1]]()
+def chat():
+    """Each message is stored in a transaction, and published to the two subscribers of all rooms."""
+
+    def listen():
+        subscriber = client.pubsub()
+        subscriber.subscribe(*rooms)
+        for _ in subscriber.listen():
+            pass
+
+    def say():
+        room = random.choice(rooms)
+        client.pipeline().lpush(room, MARK * 20).ltrim(room, 0, 49).execute()
+        client.publish(room, MARK * 20)
+
+    rooms = [f"room:{MARK}{number}" for number in range(20)]
+    repeat(listen, 1, 2)
+    repeat(say, 100, 4)
+
+
+{one.__name__: one for one in (pages, sessions, stream, rq, counters, window, chat)}[sys.argv[1]]()
 print("ready", flush=True)
 threading.Event().wait()
