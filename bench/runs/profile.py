@@ -3,7 +3,6 @@
 import re
 import threading
 import time
-from collections import Counter
 from collections.abc import Iterator, Mapping
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack, contextmanager
@@ -16,11 +15,11 @@ from typing import Any
 from rich.console import Console
 
 from fastpaxos_live.cli.output.work import Profile, by_role, work_tables
+from fastpaxos_live.cli.profile import functions_table
 from fastpaxos_live.client.login import Login
 from fastpaxos_live.ops.errors import CommandFailed
 from fastpaxos_live.ops.profile import sampling, viewer
 from fastpaxos_live.ops.profile.counters import Delayed
-from fastpaxos_live.ops.profile.flame import Node
 from fastpaxos_live.ops.profile.measure import is_master, measure, summary, work_summary
 from fastpaxos_live.ops.profile.sampling import Sampled, Sampler
 from fastpaxos_live.server.admin.work import script_row
@@ -30,8 +29,7 @@ from ..load.errors import LoadError, is_of_failover
 from ..load.measuring import Steps
 from ..load.workload import Workload
 from ..report import machine, results
-from ..report.results import Row
-from ..report.tables import Parts, Table, from_rich, print_parts
+from ..report.tables import Parts, from_rich, print_parts
 from ..systems import distance, patient
 from ..systems.guest import RunningCell, Visit
 from ..systems.swept import SweptCell
@@ -41,7 +39,6 @@ from .windows import new_cell, setting_of
 
 FOLDER = "profiles"  # `report` takes each JSON file next to it for a result
 WINDOW_S = 2.0  # of the load, which can stop only between two
-FUNCTIONS_MAX = 12
 NO_COUNTS: dict[str, Any] = {"master": None, "replicas": []}  # of the reference core
 
 
@@ -69,8 +66,8 @@ def run(setting: Setting, load: Load, plan: Plan, out: Path, console: Console) -
             counted, sampled, found = _measure(directory, setting, load, plan, console)
         notes = [summary(sampled) if sampled else "The reference core has no counters of stages.", *found.notes]
         result = _result(facts, name, load, plan, counted) | {
-            "notes": notes, "samples": found.root.samples, "functions": _functions(found.root), "flame": str(page),
-            "speedscope": str(stacks),
+            "notes": notes, "samples": found.root.samples, "functions": viewer.functions(found.root),
+            "nameless_share": viewer.nameless_share(found.root), "flame": str(page), "speedscope": str(stacks),
         }  # fmt: skip
         result["settings"]["sampler"] = found.sampler
         remarks = filter(None, (machine.emulation(result), machine.busy_remark(result)))
@@ -177,16 +174,6 @@ def _loaded(cell: SweptCell, workload: Workload) -> Iterator[None]:
         loading.result()
 
 
-def _functions(root: Node) -> list[Row]:
-    own: Counter[tuple[str, str]] = Counter()
-    for stack, samples in viewer.stacks(root):
-        own[stack[-1]] += samples
-    return [
-        {"function": name, "part": kind, "share": samples / root.samples}
-        for (name, kind), samples in own.most_common(FUNCTIONS_MAX)
-    ]
-
-
 def tables(result: dict[str, Any], earlier: Mapping[str, Profile] | None = None) -> Parts:
     """Yield the kinds of work, the commands, the stages, and the functions with the most samples."""
     for work in work_tables(by_role(result), earlier) if "replicas" in result else ():
@@ -197,10 +184,7 @@ def tables(result: dict[str, Any], earlier: Mapping[str, Profile] | None = None)
 
 def _details(result: dict[str, Any]) -> Parts:
     yield stages.stages_table(f"the master's loop: {result['settings']['row']}", result["rows"])
-    table = Table.headed("the most samples", "function", "part", "own share")
-    for row in result["functions"]:
-        table.add_row(row["function"], row["part"], f"{row['share']:.1%}")
-    yield from (table, *result["notes"])
+    yield from (from_rich(functions_table(result["functions"]), "the most samples"), *result["notes"])
 
 
 def show(result: dict[str, Any], console: Console, earlier: Mapping[str, Profile] | None = None) -> None:

@@ -1,6 +1,7 @@
 """`bench profile` takes a row of a sweep, and leaves only its results."""
 
 import json
+import os
 from pathlib import Path
 
 import pytest
@@ -9,6 +10,7 @@ from bench.load.errors import LoadError
 from bench.runs import profile as profile_run
 from bench.runs.grid import row_name
 
+from fastpaxos_live.ops.profile import perf
 from fastpaxos_live.testing import connect, wait_until
 
 
@@ -77,3 +79,28 @@ def test_a_follower_is_counted_and_sampled(tmp_path):
     follower = next(one for one in result["replicas"] if one["replica"] != result["master"])
     assert {"acceptor", "log append"} <= {row["kind"] for row in follower["kinds"] if row["share"]}
     assert result["samples"] and "A follower under" in Path(result["flame"]).read_text()
+
+
+QUEUE = """
+clients = 20
+keys = 8
+[[request]]
+script = "redis.call('LPUSH', KEYS[1], cjson.encode({ARGV[1]})) return cjson.decode(redis.call('RPOP', KEYS[1]))"
+script_keys = ["queue:__key__"]
+script_args = ["__data__"]
+weight = 20
+[[request]]
+command = "INFO"
+"""
+
+
+@pytest.mark.long
+def test_nearly_all_samples_of_a_queue_with_scripts_have_a_name(tmp_path):
+    if why := perf.obstacle(os.getpid()):
+        pytest.skip(why)
+    (file := tmp_path / "queue.toml").write_text(QUEUE)
+    assert not bench("profile", "--workload", file, "--seconds", 0.2, "--sample-seconds", 4, "--out", tmp_path)
+    result = json.loads((tmp_path / "profile.json").read_text())
+    frames = json.loads(Path(result["speedscope"]).read_text())["shared"]["frames"]
+    assert result["nameless_share"] < 0.05, result["functions"]
+    assert any(one["file"] == "Python" and "info" in one["name"].lower() for one in frames), "Python answers INFO"

@@ -80,6 +80,34 @@ def test_the_stacks_of_perf_have_plain_names_and_the_log_writer():
     }  # fmt: skip
 
 
+def test_samples_in_python_and_in_a_stripped_library_get_the_names_of_functions():
+    def sample(thread, *frames):
+        return f"{thread}\n" + "".join(f"1 {frame}\n" for frame in frames)
+
+    rounds = f"__pyx_f_14fastpaxos_live_6server_4edge_5_edge_4Edge__take_rounds {EDGE}"
+    run, python = f"__pyx_f_14fastpaxos_live_5_core_run {CORE}", "(/bin/python3.15)"
+    code = f"dict_get {python}", f"_PyEval_EvalFrameDefault {python}", f"PyObject_Call {python}"
+    samples = [
+        *[sample(7, *code, run, rounds)] * 6, *[sample(7, *code, "uv_run (/loop.so)")] * 2, sample(8, *code),
+        sample(7, f"[unknown] {python}", f"PyBytes_FromString {python}", run, rounds),
+        sample(7, "[unknown] (/lua51.so)", "lua_pcall (/lua51.so)", run, rounds),
+        sample(7, "[unknown] (/libz.so.1)", run, rounds),
+    ]  # fmt: skip
+    perf.fold("\n".join(samples), 7, root := flame.Node())
+    assert viewer.nameless_share(root) == 10 / 12
+    flame.name_python(root, f"""\
+{LOOP} 500
+{LOOP};answer (fastpaxos_live/a.py:1) 10
+{LOOP};answer (fastpaxos_live/a.py:1);dumps (json/__init__.py:2) 30
+thread (8): snapshot_0;_worker (concurrent/futures/thread.py:81);save (fastpaxos_live/b.py:3) 2
+""")
+    assert {";".join(name for name, _ in stack): count for stack, count in viewer.stacks(root)} == {
+        "Python code;answer": 2, "Python code;answer;dumps": 6, "other threads;save": 1,
+        "compiled loop;run;PyBytes_FromString": 1, "compiled loop;run;lua_pcall": 1, "compiled loop;run;libz.so.1": 1,
+    }  # fmt: skip
+    assert viewer.nameless_share(root) == 1 / 12 and viewer.functions(root)[0]["function"] == "dumps"
+
+
 def test_speedscope_gets_each_sample_of_all_parts_once():
     found = viewer.speedscope(flame.fold(RAW, flame.fold(RAW)[0])[0], "title")
     (profile,), frames = found["profiles"], found["shared"]["frames"]
@@ -95,12 +123,18 @@ def test_the_page_searches_and_zooms_in_a_browser(tmp_path):
     def labels():
         return browser.run("return [...document.querySelectorAll('.slice text')].map((one) => one.textContent)")
 
+    def found(text, part=""):
+        browser.run("[$('input').value, $('select').value] = arguments; $('input').oninput()", text, part)
+        return browser.texts("td a")
+
     viewer.write(tmp_path / "page.html", flame.fold(RAW)[0], "</script><b>")
     with chromium(tmp_path / "browser") as browser:
         browser.emulate(1200, "light")
         browser.open((tmp_path / "page.html").as_uri())
         wait_until(lambda: "tick.<locals>.<lambda> 9.0%" in labels(), "whole labels")
-        browser.run("const field = document.querySelector('input'); field.value = ' Apply'; field.oninput()")
+        assert found("apply|") == ["paxos_apply_chosen"] and found("apply | send") == ["send", "paxos_apply_chosen"]
+        assert found("", "core") == ["paxos_apply_chosen", "log_fed"] and found("send", "core") == []
+        found(" Apply")
         assert browser.texts("h1, output, td a") == ["</script><b>", "40.0% of the work", "paxos_apply_chosen"]
         browser.run("document.querySelector('td a').click()")
         wait_until(lambda: labels() == ["paxos_apply_chosen 40.0%"], "the zoom")

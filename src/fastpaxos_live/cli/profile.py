@@ -146,7 +146,8 @@ def _measure_and_sample(
     role = "a follower" if of_follower else "the master"
     title = f"{role.capitalize()} under {load}" if load else f"{replica['replica']}, {role} of cell {result['cell']}"
     viewer.write(file, found.root, title, [summary(replica), *work_summary(replica), *found.notes])
-    return result | {"sampling": {"sampler": found.sampler, "samples": found.root.samples, "notes": found.notes}}
+    sampling = {"sampler": found.sampler, "samples": found.root.samples, "notes": found.notes}
+    return result | {"sampling": sampling | {"functions": viewer.functions(found.root)}}
 
 
 def _show(result: dict[str, Any], earlier: dict[str, Profile] | None = None) -> None:
@@ -162,6 +163,8 @@ def _show(result: dict[str, Any], earlier: dict[str, Profile] | None = None) -> 
             console.print("", batches)
         if replica["writer"]["groups"]:
             console.print(Lines(Text(groups(replica["writer"]))))
+    if rows := result.get("sampling", {}).get("functions"):
+        console.print("", functions_table(rows))
     if down := [name for name, role in roles.items() if role == "down"]:
         console.print("", Lines(labelled(NOTE, f"no answer from {', '.join(down)}")))
     if not any(replica["operations"] for replica in replicas):
@@ -209,6 +212,16 @@ def distributions(replica: dict[str, Any]) -> Table:
         row = replica["distributions"][name]
         if row["count"]:
             shown.add_row(what, f"{row['count']:,}", *texts(row["mean"]), f"{row['p50']:,}", f"{row['p99']:,}")
+    return shown
+
+
+def functions_table(rows: Iterable[dict[str, Any]]) -> Table:
+    """Return a table of the functions with the most samples."""
+    shown = bare_table()
+    for heading in ("function", "part", "own share"):
+        shown.add_column(heading, justify="right" if heading == "own share" else "left")
+    for row in rows:
+        shown.add_row(Text(escape(row["function"])), row["part"], f"{row['share']:.1%}")
     return shown
 
 

@@ -4,15 +4,17 @@ py-spy's own picture is mostly threads that sleep, and the frames that have star
 """
 
 import re
-from collections import defaultdict
+from bisect import bisect
+from collections import Counter, defaultdict
 from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass, field
 from html import escape
-from itertools import dropwhile
+from itertools import accumulate, dropwhile
 
 ROW = 18  # pixels
 HEAD_ROWS = 4
 COLOURS = {"core": "#f4a261", "server": "#e9c46a", "Python": "#a7d3a6", "system": "#a9c9e8"}
+PYTHON_CODE, OTHER_THREADS, INTERPRETER = ((name, "Python") for name in ("Python code", "other threads", "interpreter"))
 
 _FRAME = re.compile(r"(?P<name>.*?)(?: \((?P<file>[^()]*?)(?::\d+)?\))?", re.DOTALL)
 _DECORATION = re.compile(r"^_core_|\.(?:part|isra|constprop|cold|lto_priv)\b.*")  # of Cython and GCC
@@ -56,6 +58,34 @@ def fold(raw: str, root: Node | None = None) -> tuple[Node, int]:
     return root, waits
 
 
+def name_python(root: Node, raw: str) -> None:
+    """Divide the samples that perf has taken in Python's code among its functions, in the shares that py-spy has seen.
+
+    `raw` is of `py-spy record --threads --gil`, from the same time.
+    """
+    seen: dict[tuple[str, str], Counter[tuple[tuple[str, str], ...]]] = defaultdict(Counter)
+    for line in raw.splitlines():
+        stack, _, count = line.rpartition(" ")
+        thread, *frames = stack.split(";")
+        if thread.endswith("MainThread"):  # without a frame of this package, the loop itself holds the GIL
+            place, named = PYTHON_CODE, [*_work(frames)][1:]
+        else:
+            own = list(dropwhile(lambda frame: "(fastpaxos_live/" not in frame, frames))
+            place, named = OTHER_THREADS, [*_named(own or frames[-1:])]
+        if named and count.isdecimal():
+            seen[place][*named] += int(count)
+    for place, stacks in seen.items():
+        if (node := root.children.get(place)) and (unnamed := node.children.get(INTERPRETER)):
+            count_of_all = unnamed.samples - sum(child.samples for child in unnamed.children.values())
+            ordered, unnamed.samples = sorted(stacks), unnamed.samples - count_of_all
+            ends = [*accumulate(map(stacks.__getitem__, ordered))]
+            node.samples -= count_of_all
+            for nth in range(count_of_all):
+                node.add(ordered[bisect(ends, (nth + 0.5) * ends[-1] / count_of_all)], 1)
+            if not unnamed.samples:
+                del node.children[INTERPRETER]
+
+
 def _work(frames: list[str]) -> Iterator[tuple[str, str]]:
     # The edge's rounds, or else whatever of this package the event loop has called.
     rounds = [at for at, frame in enumerate(frames) if "_take_rounds " in frame]
@@ -66,6 +96,10 @@ def _work(frames: list[str]) -> Iterator[tuple[str, str]]:
         yield "event loop", "Python"
         started = next((at for at, frame in enumerate(frames) if "(asyncio/runners.py" in frame), len(frames))
         frames = list(dropwhile(lambda frame: "(fastpaxos_live/" not in frame, frames[started:]))
+    yield from _named(frames)
+
+
+def _named(frames: list[str]) -> Iterator[tuple[str, str]]:
     for frame in frames:
         match = _FRAME.fullmatch(frame)
         if match and not _PLUMBING.fullmatch(match["name"]):
@@ -73,7 +107,7 @@ def _work(frames: list[str]) -> Iterator[tuple[str, str]]:
 
 
 def _kind(name: str, file: str) -> str:
-    if file.endswith(".py"):
+    if file.endswith(".py") or file.startswith("<"):
         return "Python"
     if name.startswith("_core_") or re.search(r"\b(_core|_lua)\b", file):
         return "core"

@@ -1,15 +1,20 @@
-"""Samples a replica with Linux's perf, which does not stop it and sees all threads, but no names of Python's."""
+"""Samples a replica with Linux's perf, which does not stop it and sees all threads, but no names of Python's.
+
+Python can name its frames for perf, but perf then loses their callers, since it can't unwind through the trampolines.
+So `flame.name_python` names these samples afterwards.
+"""
 
 import os
 import re
 import subprocess
 import tempfile
 from collections.abc import Iterator
-from itertools import dropwhile
+from itertools import dropwhile, groupby, takewhile
+from operator import itemgetter
 
 from ..errors import CommandFailed
 from .counters import Delayed
-from .flame import Node
+from .flame import INTERPRETER, OTHER_THREADS, PYTHON_CODE, Node
 
 # Without the kernel's share, a profile would lack most of the work. With `:uk`, perf fails rather than leave it out.
 RECORD = ("record", "--no-buildid", "--no-buildid-cache", "--no-bpf-event", "--event=cpu-clock:uk", "--freq=997")
@@ -18,7 +23,10 @@ SLACK_S = 60.0
 _FRAME = re.compile(r"^\s*[0-9a-f]+ (\S+) \((?:.*/)?(.*)\)$", re.M)
 _OURS = re.compile(r"_(core|edge|lua|compiled|dumps)\.")
 # Cython's module and the number of a method; the C library's prefixes; the suffixes of GCC and of versions.
-_DECORATION = re.compile(r"^__pyx_\w*?_\d+_(?:core|edge|lua|compiled|dumps)_\d*|^__(?:GI_+)?(?:libc_)?|[.@].*")
+_DECORATION = re.compile(
+    r"^__pyx_\w*?_\d+(?:_core|_edge|_lua|_compiled|_dumps|uvloop_4loop)_\d*|^__(?:GI_+)?(?:libc_)?|[.@].*")
+_PYTHON = ("python", "libpython")  # the files of the interpreter
+_EVALUATING = "_PyEval_EvalFrameDefault"
 
 
 def obstacle(pid: int) -> str:
@@ -44,26 +52,40 @@ def fold(script: str, pid: int, root: Node) -> None:
 
 
 def _work(frames: list[tuple[str, str]], is_loop: bool) -> Iterator[tuple[str, str]]:
-    # The kernel counts for the system call, and frames of the interpreter that follow each other count as one.
+    # The kernel counts for the system call.
     frames = [(name, file) for name, file in frames if not file.startswith(("[kernel", "[unknown", "vmlinux"))]
     frames = [(name, file) for name, file in frames if ".ko" not in file]
+    in_python = [*takewhile(lambda frame: frame[1].startswith(_PYTHON), reversed(frames))]
+    if in_python and (len(in_python) == len(frames) or any(name.startswith(_EVALUATING) for name, _ in in_python)):
+        yield from (PYTHON_CODE if is_loop else OTHER_THREADS, INTERPRETER)
+        return
     starts = [at for at, (name, _) in enumerate(frames) if "_take_rounds" in name or "_writer_main" in name]
     if starts:
         yield "compiled loop" if is_loop else "log writer", "server"
         frames = frames[starts[-1] + 1 :]
     else:
-        yield "event loop" if is_loop else "other threads", "Python"
-        frames = list(dropwhile(lambda frame: not _OURS.match(frame[1]), frames)) or frames[-1:]
+        yield ("event loop", "Python") if is_loop else OTHER_THREADS
+        own = list(dropwhile(lambda frame: not _OURS.match(frame[1]), frames))
+        frames = own or [*takewhile(lambda frame: frame[1] == frames[-1][1], reversed(frames))][::-1]
     last = None
-    for name, file in frames:
-        if file.startswith(("python", "libpython")):
-            frame = "interpreter", "Python"
-        else:
-            plain = re.sub(r"^([A-Z][A-Za-z]+)_\d*", r"\1.", _DECORATION.sub("", name)) if "__pyx_" in name else ""
-            kind = "server" if file.startswith("_edge") else "core" if _OURS.match(file) else "system"
-            frame = plain or (file if name == "[unknown]" else _DECORATION.sub("", name)), kind
-        if frame != last:
-            yield (last := frame)
+    for file, run in groupby(frames, itemgetter(1)):
+        for frame in _named([name for name, _ in run], file):
+            if frame != last:
+                yield (last := frame)
+
+
+def _named(names: list[str], file: str) -> Iterator[tuple[str, str]]:
+    # Of frames of one file that follow each other. A stripped library, such as Lua's, names only the functions that it
+    # exports, so the others count for those.
+    names = [name for name in names if name != "[unknown]"] or [file]
+    if file.startswith(_PYTHON):
+        is_code = any(name.startswith(_EVALUATING) for name in names)
+        yield INTERPRETER if is_code or names == [file] else (_DECORATION.sub("", names[0]), "Python")
+        return
+    kind = "server" if file.startswith("_edge") else "core" if _OURS.match(file) else "system"
+    for name in names:
+        plain = name if name == file else _DECORATION.sub("", name)
+        yield re.sub(r"^([A-Z][A-Za-z]+)_\d*", r"\1.", plain) if "__pyx_" in name else plain, kind
 
 
 def _record(pid: int, seconds: float) -> str:

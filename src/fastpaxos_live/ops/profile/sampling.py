@@ -1,4 +1,4 @@
-"""Samples the stacks of a replica's process: with py-spy, or with perf where that is allowed."""
+"""Samples the stacks of a replica's process: with py-spy, and with perf where that is allowed."""
 
 import ctypes
 import os
@@ -9,7 +9,8 @@ import subprocess
 import sysconfig
 import tempfile
 import time
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
 from dataclasses import dataclass, field
 from enum import StrEnum
@@ -21,7 +22,8 @@ from ...text import Address
 from ..errors import CommandFailed
 from . import perf
 from .counters import Delayed, read
-from .flame import Node, draw, fold
+from .flame import Node, draw, fold, name_python
+from .viewer import nameless_share
 
 _WRITER_DOES = {"write_us": "writes and syncs the log", "wait_us": "a write waits for it"}
 
@@ -29,6 +31,9 @@ ACCEPT_S = 2.0  # for the replica to accept a connection
 POLL_S = 0.02
 PART_S = 4  # of one run of a sampler, which reports only at its end
 LATE_S = 15.0  # that py-spy may take longer, on a busy machine
+NATIVE = ("--native", "--idle")
+# Beside perf, py-spy only reads the memory of the process. Its rate is no multiple of a timer's.
+BESIDE_PERF = ("--nonblocking", "--gil", "--rate=499")
 PR_SET_PTRACER = 0x59616D61
 
 
@@ -107,7 +112,7 @@ def record(pid: int, seconds: float, file: Path, admin: str = "") -> None:
     py-spy does not see the log writer, which is no thread of Python. With an admin address, its counters stand in.
     """
     first = read(admin) if admin else None
-    root, waits = fold(_run_py_spy(pid, seconds))
+    root, waits = fold(_run_py_spy(pid, seconds, NATIVE))
     if not root.samples + waits:
         raise Delayed("py-spy took no sample of the master's loop: give more --seconds")
     writer = {}
@@ -130,15 +135,26 @@ def sample(
     no_perf = "" if sampler else perf.obstacle(pid)
     found = Sampled(sampler or (Sampler.py_spy if no_perf else Sampler.perf))
     root, waits, deadline = found.root, 0, time.monotonic() + seconds
+    python, no_python = "", ""
     while (left_s := deadline - time.monotonic()) > 0:
         say(f"{found.sampler}: {root.samples:,} samples, {left_s:.0f} s left")
         if found.sampler is Sampler.perf:
-            perf.sample(pid, min(PART_S, left_s), root)
+            with ThreadPoolExecutor(1) as pool:
+                beside = pool.submit(_run_py_spy, pid, min(PART_S, left_s), BESIDE_PERF, 1.0)
+                perf.sample(pid, min(PART_S, left_s), root)
+            try:
+                python += beside.result()
+            except CommandFailed as error:
+                no_python = str(error).partition("\n")[0]
         else:
-            waits += fold(_run_py_spy(pid, min(PART_S, left_s)), root)[1]
+            waits += fold(_run_py_spy(pid, min(PART_S, left_s), NATIVE), root)[1]
         if not is_master():
             found.notes.append("Sampling ended when the master changed, so the last samples may be of another role.")
             break
+    name_python(root, python)
+    if nameless := round(100 * nameless_share(root)):
+        why = f", since Python's come from py-spy: {no_python}" * bool(no_python)
+        found.notes.append(f"{nameless}% of the samples lack the name of a function{why}.")
     what = "all threads at work" if found.sampler is Sampler.perf else f"the loop at work, and {waits:,} of it waiting"
     found.notes.insert(0, f"{found.sampler} took {root.samples:,} samples of {what}.")
     if no_perf:
@@ -146,16 +162,17 @@ def sample(
     return found
 
 
-def _run_py_spy(pid: int, seconds: float) -> str:
+def _run_py_spy(pid: int, seconds: float, options: Sequence[str], late_s: float = LATE_S) -> str:
+    seconds = max(1, round(seconds))
     with tempfile.NamedTemporaryFile() as raw:
-        command = [find_py_spy(), "record", f"--output={raw.name}", "--format=raw", "--native", "--threads", "--idle"]
+        command = [find_py_spy(), "record", f"--output={raw.name}", "--format=raw", "--threads", *options]
         with subprocess.Popen(
-            [*command, "--duration", str(max(1, round(seconds))), "--pid", str(pid)],
+            [*command, "--duration", str(seconds), "--pid", str(pid)],
             stdin=subprocess.DEVNULL, stdout=subprocess.DEVNULL, stderr=subprocess.PIPE, text=True, errors="replace",
         ) as spy:  # fmt: skip
             try:
                 try:
-                    said = spy.communicate(timeout=seconds + LATE_S)[1]
+                    said = spy.communicate(timeout=seconds + late_s)[1]
                 except subprocess.TimeoutExpired:
                     spy.send_signal(signal.SIGINT)  # it counts samples, not seconds; this makes it write what it has
                     said = spy.communicate(timeout=LATE_S)[1]

@@ -1,6 +1,8 @@
 """Files in which to explore sampled stacks: a page with plotly's icicle chart, and a profile for speedscope."""
 
 import json
+import re
+from collections import Counter
 from collections.abc import Iterator, Sequence
 from importlib.util import find_spec
 from pathlib import Path
@@ -11,6 +13,8 @@ from .flame import COLOURS, Node
 
 PAGE_SUFFIXES = (".html", ".htm")
 SUFFIXES = (*PAGE_SUFFIXES, ".json")
+FUNCTIONS_MAX = 12
+_NAMELESS = re.compile(r"interpreter|event loop|other threads|\[.*|.*\.so(?:\.\d+)*")  # places, and files
 
 Stack = tuple[tuple[str, str], ...]  # names and kinds, the caller first
 
@@ -37,6 +41,25 @@ def stacks(node: Node, callers: Stack = ()) -> Iterator[tuple[Stack, int]]:
         yield callers, own
     for key, child in node.children.items():
         yield from stacks(child, (*callers, key))
+
+
+def _own_samples(root: Node) -> Counter[tuple[str, str]]:
+    own: Counter[tuple[str, str]] = Counter()
+    for stack, samples in stacks(root):
+        own[stack[-1]] += samples
+    return own
+
+
+def functions(root: Node) -> list[dict[str, Any]]:
+    """Return a row for each of the functions in which the most samples ended."""
+    most = _own_samples(root).most_common(FUNCTIONS_MAX)
+    return [{"function": name, "part": kind, "share": samples / root.samples} for (name, kind), samples in most]
+
+
+def nameless_share(root: Node) -> float:
+    """Return the share of the samples that did not end in a function with a name."""
+    nameless = sum(samples for (name, _), samples in _own_samples(root).items() if _NAMELESS.fullmatch(name))
+    return nameless / max(1, root.samples)
 
 
 def speedscope(root: Node, title: str) -> dict[str, Any]:
