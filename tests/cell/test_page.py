@@ -1,10 +1,13 @@
 """The page of the admin port in headless Chromium, on cells of processes. Screenshots stay in each test's directory."""
 
+import os
 import re
+import time
 from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
+from bench.systems.disks import FOREVER_MS, LOGS, Call, Disks, Fault
 from tests.kit import clusters
 from tests.kit.browser import Browser, chromium
 from tests.kit.clusters import waiting_cells
@@ -33,7 +36,7 @@ def wait_for(browser: Browser, selector: str, pattern: str) -> None:
 
 def check_layouts(browser: Browser, directory: Path, name: str) -> None:
     backgrounds = set()
-    for width, scheme in ((380, "light"), (380, "dark"), (1200, "dark"), (1200, "light")):
+    for width, scheme in ((380, "light"), (390, "dark"), (1200, "dark"), (1200, "light")):
         browser.emulate(width, scheme)
         browser.screenshot(directory / f"{name}-{width}-{scheme}.png")
         assert browser.run("return document.documentElement.scrollWidth") <= width
@@ -67,7 +70,7 @@ def test_the_page_follows_a_cell_through_its_failures(browser: Browser, tmp_path
         client.set("k", "w")
         wait_for(browser, "#headline", "Degraded")
         wait_for(browser, "#causes li", f"problem r{first} has been missing since .* start r{first}")
-        wait_for(browser, "#replicas li", rf"r{first} voter missing · \d+ entr(y|ies) behind")
+        wait_for(browser, "#replicas li", rf"r{first} down missing · \d+ entr(y|ies) behind")
         check_layouts(browser, tmp_path, "degraded")
 
         cell.kill(second)
@@ -100,6 +103,34 @@ def test_the_page_of_a_witness(browser: Browser, tmp_path: Path) -> None:
         wait_for(browser, "body", r"Snapshot copied \d")
         assert "Keys" not in browser.texts("body")[0]
         check_layouts(browser, tmp_path, "witness")
+        cell.kill(3)
+        for file in cell.data(3).glob("*snap*"):
+            os.utime(file, (time.time() - 7200,) * 2)
+        cell.start(3)
+        wait_for(browser, "body", "Snapshot copied 2 h ago")
+        assert browser.errors() == []
+
+
+def test_all_three_pages_show_a_follower_that_is_up_but_lags(browser: Browser, tmp_path: Path) -> None:
+    disks = Disks(tmp_path, 3)
+    with Cell(tmp_path / "cell", witnesses=[3], lease=LONG_LEASE, env=disks.env) as cell:
+        cell.wait_counting()
+        follower = 3 - (master := cell.master())
+        disks.strike(Fault(LOGS, Call.SYNC, delay_ms=FOREVER_MS), follower)
+        client = cell.client(master)
+        for _ in range(600):
+            client.incr("n")
+        for i, name in (master, "master"), (follower, "follower"), (3, "witness"):
+            browser.open(f"http://{HOST}:{cell.admin_ports[i]}/")
+            wait_for(browser, "#replicas li", rf"^r{follower} (here )?follower .* · [56]\d\d entries behind")
+            wait_for(browser, "#figures", r"Follower's lag [56]\d\d ")
+            check_layouts(browser, tmp_path, f"lag-{name}")
+        disks.release()
+        wait_for(browser, "#replicas li", f"r{follower} follower up · no lag")
+        cell.pause(master)
+        cell.pause(follower)
+        wait_for(browser, "#figures", "Follower's lag unknown")
+        wait_for(browser, "#replicas li", "^r3 here witness .* lag unknown")
         assert browser.errors() == []
 
 
@@ -113,7 +144,7 @@ def test_the_page_through_a_failover_and_a_changed_password(browser: Browser, tm
         cell.kill(former)
         master = cell.master()
         browser.open(f"http://viewer:{PASSWORD}@{HOST}:{cell.admin_ports[master]}/")
-        wait_for(browser, "#replicas li", rf"^r{former} voter (missing|not connected) {HOST}")
+        wait_for(browser, "#replicas li", rf"^r{former} down (missing|not connected) · lag unknown {HOST}")
         wait_for(browser, "#causes li", r"since \d\d:\d\d:\d\d UTC")
         wait_for(browser, "#events li", r"^\d\d:\d\d:\d\d UTC master elected")
         browser.screenshot(tmp_path / "failover.png")

@@ -9,6 +9,7 @@ import msgspec
 from msgspec import Meta, Struct
 from msgspec.structs import replace
 
+from ..interfaces import Status
 from ..spec.limits import REPLICAS_MAX
 
 TEXT_MAX = 300  # characters
@@ -96,6 +97,7 @@ class Facts(Struct, frozen=True, omit_defaults=True):
     wall_ms: Count = 0
     clock_ms: Count = 0  # the master's clock, as it has it; 0: it has none
     store_bytes_max: Count = 0  # the data that fits into its container, if that is below its limit; 0: it is not
+    lags: Annotated[dict[Id, Count], Meta(max_length=REPLICAS_MAX)] | None = None  # at a master: see `follower_lags`
     # These are steady again.
     clock_number: Count = 0  # of the master whose clock it has
     is_starved: bool = False  # its loop hardly gets a processor
@@ -131,8 +133,17 @@ class Facts(Struct, frozen=True, omit_defaults=True):
     def steady(self) -> Facts:
         """Return the part whose change the peers should know of at once."""
         return replace(
-            self, sync_us=0, wall_ms=0, clock_ms=0, store_bytes_max=min(self.store_bytes_max, 1),
+            self, sync_us=0, wall_ms=0, clock_ms=0, lags=None, store_bytes_max=min(self.store_bytes_max, 1),
             held_rate=min(self.held_rate, 1), saved=self.saved and replace(self.saved, next_bytes=0))
+
+
+def follower_lags(status: Status) -> dict[int, int]:
+    """Return by id how many chosen entries the disks of a master's followers lack.
+
+    A follower that has acknowledged nothing to this master, such as a dead predecessor, has no known position.
+    """
+    known = {id: one[0] for id, one in status["followers"].items() if one[0] or id in status["heard"]}
+    return {id: max(0, status["instance_committed"] - durable) for id, durable in known.items()}
 
 
 encode_facts = msgspec.msgpack.Encoder().encode

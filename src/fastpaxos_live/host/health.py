@@ -21,7 +21,19 @@ from ..spec.limits import OUTAGE_BYTES_MAX
 from .context import Context
 from .crash import CrashRecord
 from .dismissal import Dismissal
-from .facts import REFUSED_MAX, TEXT_MAX, Facts, Refused, Reign, Saved, Site, Wanted, decode_facts, encode_facts
+from .facts import (
+    REFUSED_MAX,
+    TEXT_MAX,
+    Facts,
+    Refused,
+    Reign,
+    Saved,
+    Site,
+    Wanted,
+    decode_facts,
+    encode_facts,
+    follower_lags,
+)
 from .link_speed import LinkSpeed
 from .peer_clock import PeerClock
 from .sickness import Sickness
@@ -71,6 +83,7 @@ class Health:
     def __init__(self, context: Context, notes: Notes, crash: CrashRecord) -> None:
         self.site = Site()  # the driver sets it
         self.is_stopping = False  # the driver sets it
+        self.tells_lags = False  # the driver sets it, if its peers have pages that show them
         self.awaited: Callable[[], list[int]] = list  # as `peers.handshake.Greeter.awaited`
         self.processor_s: Callable[[], float] = context.now  # of the process; the driver sets it
         # The driver or the healer sets these fields of `Facts`.
@@ -231,7 +244,8 @@ class Health:
             partners=partners, partners_s=partners_s, held_rate=self._link_speed.held_rate,
             faster=self._link_speed.faster(), saved=self.saved() if self.witnesses() else None, wanted=self.wanted,
             founds_with=self._context.roster.founders.get(self._context.roster.name, ()),
-            awaits_clock=self.timekeeper.awaits_clock)
+            awaits_clock=self.timekeeper.awaits_clock,
+            lags=follower_lags(status) if reign and self.tells_lags else None)
 
     def _refused(self) -> tuple[Refused, ...]:
         # Any host may knock at the port. Only one with the secret, or at a member's address, says anything of the cell.

@@ -100,7 +100,7 @@ def coarse(evidence: Evidence) -> Evidence:
     sync_us = own.sync_us if _has_slow_disk(own) else 0
     return evidence._replace(
         own=replace(own, wall_ms=own.wall_ms - own.wall_ms % 1000, clock_ms=0, sync_us=sync_us,
-                    held_rate=min(own.held_rate, 1), saved=None),
+                    held_rate=min(own.held_rate, 1), saved=None, lags=None),
         time_ahead_ms=ahead_ms and round(ahead_ms, -2))
 
 

@@ -30,6 +30,7 @@ from ..disk.compaction import Retention
 from ..disk.datadir import Identity, LevelTooHigh, NoSpaceToStart
 from ..disk.files import EXHAUSTED, TRANSIENT, LostState
 from ..disk.log_mark import has_room
+from ..disk.names import snapshot_name, snapshots
 from ..disk.segments import relief_bytes
 from ..disk.snapshots import load_snapshot
 from ..disk.startup import REFUSALS, Started
@@ -335,7 +336,7 @@ class Process:
         token = secrets.token_bytes(TOKEN_BYTES)
         greeter.tokens.announce(token, replica.sub_lease_wait())
         self._watcher = Watcher(self.loop, token)
-        host.health.site = site_of(me)
+        host.health.site, host.health.tells_lags = site_of(me), True
         self.changes = Changes(replica, self.readiness, me.id)
         self._config, self._replica = config, replica
         host.roster.subscribe(self._follow)
@@ -397,6 +398,8 @@ class Process:
             replica, config, self.me.name, lambda: self.edge.profile(), self.host.data_dir.directory, self.readiness,
             self._listening.bindings["admin"], service.access.gate, self._certificates, service.viewer.view)
         admin.saving = service.saving
+        if self.me.witness and (found := snapshots(self.host.data_dir.directory)):  # now, since later the disk may hang
+            admin.found_snapshot_s = int(os.stat(f"{self.me.data}/{snapshot_name(found[0])}").st_mtime)
         admin.host = self.host
         admin.audit = service.audit
         admin.readers = service.readers

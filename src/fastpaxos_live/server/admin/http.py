@@ -300,6 +300,7 @@ class Admin(HttpServer):
         self.gate = gate or Gate(replica, cell.password)
         self.replica = replica
         self.saving = Saving()  # the process sets its own
+        self.found_snapshot_s: int | None = None  # likewise: when the snapshot with which it has started was written
         self.host: Host | None = None  # the process sets it, for /undo
         self.on_guess: Callable[[str, bytes], None] = lambda client, user: None  # likewise, for wrong passwords
         self.audit: Audit | None = None  # likewise
@@ -320,7 +321,8 @@ class Admin(HttpServer):
             "/": self.health,  # load balancers ask for it by default
         }
         if view is not None:
-            self._routes["/page.json"] = lambda: (200, page.readings(view(), self.status(), self.profile()))
+            self._routes["/page.json"] = lambda: (
+                200, page.readings(view(), self.status(), self.profile(), self.readiness))
         self._began = time.monotonic()
 
     def _reply(self, request: Request) -> _Reply:
@@ -472,7 +474,7 @@ class Admin(HttpServer):
         }
         if self.me.witness:  # it has no state to compare, and no map of a cluster
             del fields["state_checksum"]
-            fields |= {"witness": True, "copied_at": self.saving.last if self.saving.instance else None}
+            fields |= {"witness": True, "copied_at": self.saving.last if self.saving.taken else self.found_snapshot_s}
         elif self._view is not None and (self.cell.cluster or self.replica.cluster_map()):
             fields["cluster"] = cluster_status(self._view())
         return fields

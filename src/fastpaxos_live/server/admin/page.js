@@ -144,13 +144,24 @@ function drawCauses(status) {
     element("small", "", ...withCode(cause.remedy)))));
 }
 
-function drawFigures({status, used_memory, time_ms}) {
+const lagText = (lag) => (lag ? `${counted(lag, "entry", "entries")} behind` : lag === 0 ? "no lag" : "lag unknown");
+
+// A witness can't lead, so a failover waits until the nearest full follower has caught up.
+function successorLag({members, master}, lags) {
+  const known = members.filter(({name, witness, standing}) => !witness && standing === "voter" && name !== master)
+    .map(({name}) => lags.get(name)).filter((lag) => lag !== undefined);
+  return known.length ? whole(Math.min(...known)) : "unknown";
+}
+
+function drawFigures({status, follower_lag, used_memory, time_ms}) {
+  const hasWitness = status.members.some((member) => member.witness);
   const copied = status.copied_at ? `${age(Math.max(0, time_ms / 1000 - status.copied_at))} ago` : "none";
   const figures = {
     "Failures tolerated": `${status.failures_tolerated ?? "?"} of ${status.failures_configured}`,
     "Epoch": whole(status.epoch),
     "Committed": whole(status.instance_committed),
     ...(status.witness ? {"Snapshot copied": copied} : {"Keys": whole(status.keys)}),
+    ...(hasWitness ? {"Follower's lag": successorLag(status, new Map(Object.entries(follower_lag)))} : {}),
     "Memory": bytes(used_memory),
     "Clients here": whole(status.clients),
   };
@@ -168,18 +179,15 @@ function stateOf(status, name) {
 
 function drawReplicas({status, follower_lag}) {
   const lags = new Map(Object.entries(follower_lag));
-  if (status.master && status.master !== status.replica) lags.set(status.replica, status.instances_behind);
-  fill("#replicas-note", status.master && !status.serving ? "the master's page has the lag of all" : "");
+  fill("#replicas-note", status.master && !status.serving ? "lags as the master last told them" : "");
   fill("#replicas", ...status.members.map((member) => {
     const {name, standing} = member;
     const [tone, state] = stateOf(status, name);
     const isOwn = name === status.replica;
     const ownRole = isOwn && status.role === "candidate" ? "candidate" : "follower";
-    // A replica that is away follows nobody, so it only has its standing.
-    const role = standing !== "voter" ? standing : member.witness ? "witness" : tone === "bad" ? standing : ownRole;
+    const role = standing !== "voter" ? standing : member.witness ? "witness" : tone === "bad" ? "down" : ownRole;
     const isMaster = name === status.master && tone !== "bad";
-    const behind = lags.get(name) ? `${counted(lags.get(name), "entry", "entries")} behind` : "no lag";
-    const lag = lags.has(name) && (tone !== "bad" || lags.get(name)) ? ` · ${behind}` : "";
+    const lag = isMaster ? "" : ` · ${lagText(lags.get(name))}`;
     return element(
       "li", tone,
       element(

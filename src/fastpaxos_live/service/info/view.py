@@ -13,6 +13,7 @@ from ...host.cluster.agent import Agent
 from ...host.cluster.slots import Range, Slots, owned
 from ...host.cluster.state import Cell as OtherCell
 from ...host.cluster.state import State
+from ...host.facts import follower_lags
 from ...host.founding import founds_second_cell
 from ...host.handover import Failover
 from ...host.host import Host
@@ -275,14 +276,9 @@ def undo_since(view: View) -> int | None:
 
 
 def follower_lag(view: View) -> dict[str, int]:
-    """Return by name how many chosen entries the disks of the master's followers lack; nothing at a follower.
-
-    A follower that has acknowledged nothing to this master, such as a dead predecessor, has no known position.
-    """
-    committed = view.status["instance_committed"]
-    followers = view.status["followers"] if view.is_master else {}
-    known = {id: one[0] for id, one in followers.items() if one[0] or id in view.status["heard"]}
-    return {other.name: max(0, committed - known[other.id]) for other in view.cell.replicas if other.id in known}
+    """Return `follower_lags` by name; nothing at a follower."""
+    lags = follower_lags(view.status) if view.is_master else {}
+    return {other.name: lags[other.id] for other in view.cell.replicas if other.id in lags}
 
 
 def command_calls(view: View) -> dict[str, list[int]]:
