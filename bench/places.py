@@ -5,9 +5,11 @@ from contextvars import ContextVar
 from pathlib import Path
 
 CHECKOUT = Path(__file__).parents[1] if __package__ == "bench" else None
+_HERE = Path("fastpaxos-bench").absolute()
+BUILD = CHECKOUT / "build" if CHECKOUT else _HERE  # of all that is compiled
 # The data of the cells goes here, so this is the disk that is measured. The temporary directory may be a tmpfs.
-BUILD = CHECKOUT / "build" if CHECKOUT else Path("fastpaxos-bench").absolute()
-OUT = BUILD / "bench" if CHECKOUT else BUILD  # the default of --out
+DATA = BUILD if CHECKOUT and _HERE.is_relative_to(CHECKOUT.resolve()) else _HERE
+OUT = DATA if DATA == _HERE else DATA / "bench"  # the default of --out
 PROGRAM = "python -m bench" if CHECKOUT else "fastpaxos-live bench"
 CALLED_AS = ContextVar("CALLED_AS", default=PROGRAM)
 

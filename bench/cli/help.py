@@ -14,7 +14,7 @@ OTHERS = "Other options"
 GROUPS = {
     "The load": "workload command reads load shape clients depth overlap value_bytes keys zipf rate threads program "
     "wait seed",
-    "The cell's settings": "fsync batch_requests batch_bytes window io_threads core",
+    "The cell's settings": "fsync batch_requests batch_bytes window io_threads core proxy witness",
     "Offered rates": "rates p99",
     "How long": "quick rounds seconds sample_seconds warm_up twice",
     "Emulated hardware": "sync delay",

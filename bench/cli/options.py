@@ -62,6 +62,8 @@ Sync = Annotated[
     float,
     typer.Option(parser=_milliseconds, metavar="MS", help="Emulate a disk for each process, with syncs of so many ms."),
 ]
+Proxy = Annotated[bool, typer.Option("--proxy", help="Send the load through a proxy.")]
+Witness = Annotated[bool, typer.Option("--witness", help="Make one of the three replicas a witness.")]
 DataDir = Annotated[Path | None, typer.Option(metavar="DIR", help="Put the cells' data here, to measure this disk.")]
 
 

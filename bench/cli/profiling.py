@@ -22,9 +22,10 @@ from ..runs import profile as profile_run
 from ..runs import stages as stages_run
 from ..runs.cost_core import OnMembers
 from ..runs.grid import BASE, Load, parse_row
+from ..runs.windows import Deployment
 from ..systems import builds
 from . import targets
-from .options import AsJson, Clients, Delay, Depth, Out, Seconds, Sync, load_of, parse_size
+from .options import AsJson, Clients, Delay, Depth, Out, Proxy, Seconds, Sync, Witness, load_of, parse_size
 from .running import REDIS, fail, need_checkout, run
 
 _ADDRESS = re.compile(r".*@.*|(?!.*(?:interval|\d ?x ?\d+|set):)(?:.*://.*|.*:\d+)")  # others are parts of a row
@@ -77,6 +78,8 @@ def profile(
     clients: Clients = None,
     depth: Depth = None,
     overlap: targets.Overlap = None,
+    proxy: Proxy = False,
+    witness: Witness = False,
 ) -> None:
     """Profile one row of a sweep: the work of master and follower, and a flame graph with zoom and search.
 
@@ -108,10 +111,11 @@ def profile(
     except ConfigError as error:
         fail(str(error), 2)
     asked = replace(asked, workload=requests, rate=requests.rate if requests else 0.0)
-    plan = profile_run.Plan(seconds, sample_seconds or (20.0 if quick else 60.0), sampler, delay, follower)
+    deployed = Deployment(delay, proxy, witness)
+    plan = profile_run.Plan(seconds, sample_seconds or (20.0 if quick else 60.0), sampler, deployed, follower)
     if visit is None:
         run(partial(profile_run.run, setting, asked, plan, out), show, as_json, out, (), sync_ms=sync)
-    elif setting != BASE or delay or sync or follower or sampler or sample_seconds:
+    elif setting != BASE or deployed != Deployment() or sync or follower or sampler or sample_seconds:
         fail("a running cell keeps its settings, and is not sampled: give only a load, or try `config set --trial`", 2)
     else:
         run(partial(profile_run.visit_cell, visit, asked, plan), show, as_json, out, ())

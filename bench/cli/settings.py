@@ -20,13 +20,14 @@ from fastpaxos_live.text import quoted
 
 from ..load.redis_benchmark import Shape
 from ..load.workload import Workload
-from ..report import kinds, overviews, paper
+from ..report import kinds, overviews, paper, screen
 from ..report import report as report_run
 from ..report.results import OUT
 from ..runs import commits as commits_run
 from ..runs import latency as latency_run
 from ..runs import quick as quick_run
 from ..runs import sweep, table1
+from ..runs.windows import Deployment
 from ..systems.contestants import CORES
 from ..systems.guest import Visit
 from . import targets
@@ -36,9 +37,11 @@ from .options import (
     Delay,
     Depth,
     Out,
+    Proxy,
     Rounds,
     Seconds,
     Sync,
+    Witness,
     load_of,
     parse_integers,
     parse_latency,
@@ -59,7 +62,7 @@ Rates = Annotated[
 P99 = Annotated[
     float, typer.Option(parser=parse_latency, metavar="MS", help="The aim for --rate, or for the offered rates.")
 ]
-Explain = Annotated[bool, typer.Option("--explain", help="Also print how the figures were measured.")]
+Explain = Annotated[bool, typer.Option("--explain", help="Print all tables, and how they were measured.")]
 Program = Annotated[
     str, typer.Option("--run", metavar="PROGRAM", help="Your own load: a command line with {host} and {port}.")
 ]
@@ -121,13 +124,17 @@ def sweep_(
     depth: Depth = None,
     overlap: targets.Overlap = None,
     explain: Explain = False,
+    proxy: Proxy = False,
+    witness: Witness = False,
 ) -> None:
     """Compare batch limits and fsync policies: curves of throughput and p99, and advice.
 
     It starts its own cell. With an address or --config it measures a running one, whose settings return by themselves.
     """
-    allowed = allow_settings, allow_relaxed_fsync, allow_unconfined
-    visit = _checked(targets.visit_of(address, config, password_file, tls_dir, *allowed), bool(core or delay or sync))
+    allowed, deployed = (allow_settings, allow_relaxed_fsync, allow_unconfined), Deployment(delay, proxy, witness)
+    visit = targets.visit_of(address, config, password_file, tls_dir, *allowed)
+    if visit and (core or sync or deployed != Deployment()):
+        fail("--core, --delay, --sync, --proxy and --witness are for the sweep's own cell, not for a running one", 2)
     given = {"keys": keys, "zipf": zipf, "rate": rate, "threads": threads}
     asked = targets.workload_of(workload, command, reads, **given, overlap=overlap, clients=clients)
     load = _loads(load, clients, depth, asked)
@@ -151,14 +158,9 @@ def sweep_(
     count, limit_s = rounds or (QUICK_ROUNDS_MAX if quick else 6), sweep.QUICK_S if quick and not rounds else inf
     offers = None if program else sweep.Offers((), p99) if asked and asked.rate else _offers(rates, p99)
     options = _words(command, overlap, workload=workload or None, reads=reads, **given)
-    measure = partial(_sweep, visit, grid, count, seconds, delay, limit_s, offers, workload, options)
-    draw_pictures(run(measure, partial(sweep.show, explains=explain), as_json, out, (), sync_ms=sync), out)
-
-
-def _checked(visit: Visit | None, has_own_options: bool) -> Visit | None:
-    if visit and has_own_options:
-        fail("--core, --delay and --sync are for the sweep's own cell, not for a running one", 2)
-    return visit
+    measure = partial(_sweep, visit, grid, count, seconds, deployed, limit_s, offers, workload, options)
+    show = screen.show if quick and not explain else partial(sweep.show, explains=explain)
+    draw_pictures(run(measure, show, as_json, out, (), sync_ms=sync), out)
 
 
 def _loads(load: str | None, clients: int | None, depth: int | None, asked: Workload | None) -> str:
@@ -199,7 +201,7 @@ def _sweep(
     grid: sweep.Grid,
     rounds: int,
     seconds: float,
-    delay: float,
+    deployed: Deployment,
     limit_s: float,
     offers: sweep.Offers | None,
     workload: str,
@@ -208,7 +210,7 @@ def _sweep(
 ) -> dict[str, Any]:
     if visit:
         return sweep.visit_cell(visit, grid, rounds, seconds, console, limit_s, offers)
-    result = sweep.run(grid, rounds, seconds, console, delay, limit_s, offers)
+    result = sweep.run(grid, rounds, seconds, console, deployed, limit_s, offers)
     result["settings"] |= {"workload_file": workload} if workload else {}
     result["settings"] |= {"workload_options": shlex.join(options)} if options else {}
     return result
@@ -234,7 +236,6 @@ def _check_program(line: str, has_other_load: bool, core: Core | None) -> None:
 def draw_pictures(result: dict[str, Any], out: Path) -> None:
     """Write the pictures of a result, and name those that sum it up."""
     sys.stdout.flush()
-    print("drawing the pictures", file=sys.stderr)
     try:
         report_run.pictures(result, out)
         drawn = overviews.draw(_drawable(result), out / report_run.FIGURES)

@@ -253,19 +253,17 @@ def _spans(comparisons: Sequence[Row], other: str = "") -> str:
 
 def _about_gains(evidence: Evidence, chosen: Candidate, weaker: Sequence[Candidate]) -> str:
     parts: list[str] = []
-    unclear: set[str] = set()  # loads for which a span does not hold
+    is_partial = False  # a span does not hold for all loads
     for one in weaker:
         if quoted := evidence.quote(one, chosen):
             other = "" if parts else f'"{chosen.fsync}"'
             spans = _spans(quoted, other)
             verdict = f"has {spans}" if spans else f"differs{f' from {other}' * bool(other)} by what may be noise"
             parts.append(f'"{one.fsync}" {verdict}')
-            for key in FIGURES:
-                known = {row["load"]: Interval(**row[key]).is_known for row in quoted if key in row}
-                unclear.update(load for load in known if not known[load] and any(known.values()))
+            known = ({key in row and Interval(**row[key]).is_known for row in quoted} for key in FIGURES)
+            is_partial |= {True, False} in known
     text = f"{'Depending on the load' if len(evidence.loads) > 1 else 'Here'}, {'; '.join(parts)}." if parts else ""
-    loads = " and ".join(load for load in evidence.loads if load in unclear)
-    return f"{text} That leaves out ratios at {loads}, which may be noise." if loads else text
+    return text + " These spans leave out each ratio that may be noise, or lacks samples." * is_partial
 
 
 def _about_mark(evidence: Evidence, chosen: Candidate) -> str:

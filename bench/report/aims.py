@@ -28,18 +28,30 @@ def about_aim(result: dict[str, Any]) -> Iterator[str]:
         answer, verb = ANSWERS[row["is_kept"]]
         head = f"{answer}: " * (row is rows[0])
         yield f'{head}"{row["fsync"]}" {verb} {what}: {_evidence(row, result["settings"])}.'
-        if row is rows[0] and _cure(row):
-            yield _cure(row)
-        elif row is rows[0] and _has_too_few_clients(row, result["settings"]):
-            yield "If your clients are more, or send longer pipelines, say so with --clients or --pipeline."
-        if row is rows[0] and row["is_kept"] and result["settings"].get("overlap"):
-            otherwise = "If clients wait for each reply, use --no-overlap."
-            if needed := connections_needed(row):
-                otherwise = (
-                    f"Clients that wait for each reply, as in Python, PHP or Ruby, would miss the aim: they need about "
-                    f"{needed:,.0f} connections, and have {row['clients']:,}. Try --no-overlap with more --clients."
-                )
-            yield f"That holds if requests overlap on a connection. {otherwise}"
+        yield from hints(result) if row is rows[0] else ()
+
+
+def _advised_aim(result: dict[str, Any]) -> Row | None:
+    advice = result.get("advice", {})
+    return next((row for row in advice.get("aim", ()) if row["fsync"] == advice["fsync"]), None)
+
+
+def hints(result: dict[str, Any]) -> Iterator[str]:
+    """Yield which options could change the answer to the aim."""
+    if (row := _advised_aim(result)) is None:
+        return
+    if _cure(row):
+        yield _cure(row)
+    elif _has_too_few_clients(row, result["settings"]):
+        yield "If your clients are more, or send longer pipelines, say so with --clients or --pipeline."
+    if row["is_kept"] and result["settings"].get("overlap"):
+        otherwise = "If clients wait for each reply, use --no-overlap."
+        if needed := connections_needed(row):
+            otherwise = (
+                f"Clients that wait for each reply, as in Python, PHP or Ruby, would miss the aim: they need about "
+                f"{needed:,.0f} connections, and have {row['clients']:,}. Try --no-overlap with more --clients."
+            )
+        yield f"That holds if requests overlap on a connection. {otherwise}"
 
 
 def connections_needed(row: Row) -> float:
@@ -51,8 +63,7 @@ def connections_needed(row: Row) -> float:
 
 def answer(result: dict[str, Any]) -> str:
     """Return the answer to the aim in one line; "" without an aim."""
-    advice = result.get("advice", {})
-    if (row := next((row for row in advice.get("aim", ()) if row["fsync"] == advice["fsync"]), None)) is None:
+    if (row := _advised_aim(result)) is None:
         return ""
     word, verb = ANSWERS[row["is_kept"]]
     aim = f"{row['rate']:,.0f} requests/s with a p99 of {result['settings']['p99_ms']:,g} ms"

@@ -388,15 +388,17 @@ def panels_to_png(title: str, rows: Sequence[Sequence[Dots | Lines]], path: Path
 
     height = 0.9 + sum(_png_height(row[0]) - 0.6 if isinstance(row[0], Dots) else 3.0 for row in rows)
     drawing = matplotlib.figure.Figure(figsize=(10, height), layout="constrained")
-    places = drawing.subplots(len(rows), len(rows[0]), squeeze=False)
-    for axes, figure in zip(places.flat, (figure for row in rows for figure in row), strict=True):
+    grid = drawing.add_gridspec(len(rows), max(map(len, rows)))
+    cells = (grid[y, x if len(row) > 1 else slice(None)] for y, row in enumerate(rows) for x in range(len(row)))
+    places = [*map(drawing.add_subplot, cells)]
+    for axes, figure in zip(places, (figure for row in rows for figure in row), strict=True):
         if isinstance(figure, Dots):
             _png_dots(drawing, axes, figure)
         else:
             _png_lines(drawing, axes, figure)
         axes.set_title(figure.title, loc="left", fontsize=10, color=INK)
         axes.spines[["top", "right"]].set_visible(False)
-    named = {name: mark for axes in places.flat for mark, name in zip(*axes.get_legend_handles_labels(), strict=True)}
+    named = {name: mark for axes in places for mark, name in zip(*axes.get_legend_handles_labels(), strict=True)}
     drawing.legends.clear()
     drawing.legend(named.values(), named, loc="outside lower center", ncols=min(4, len(named) or 1), frameon=False)
     drawing.suptitle("\n".join(wrap(title, 115)), x=0.01, ha="left", fontsize=11, color=INK)

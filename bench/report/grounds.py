@@ -1,6 +1,6 @@
 """The tables with the figures that a sweep's advice quotes, as far as the tables of its loads lack them."""
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from typing import Any
 
 from . import aims, leases
@@ -11,6 +11,12 @@ from .tables import GAP, Parts, Table
 
 RATIOS = {"rps": "rate", "p50_ms": "p50", "write_p50_ms": "p50 of writes", "p99_ms": "p99"}
 WINDOWS = {"long_window": "long window", "overlapping_window": "overlapping"}
+KEPT = {  # the words of `kept_text` besides yes and no
+    "? (connections)": "requests waited for a free connection, so the cell may keep that rate with more clients",
+    "? (generator)": "requests waited for the load generator, so the cell may keep that rate",
+    "? (few samples)": "too few requests for a p99",
+    "not tried": "in time in the rounds, but no long window has confirmed it",
+}
 CAUSES = {
     "pauses": "pauses of the machine",
     "longest_pause_ms": "the longest one, ms",
@@ -26,6 +32,12 @@ def tables(result: dict[str, Any]) -> Parts:
     if "advice" in result:
         for part in _aim, _round_trips, _causes, _comparisons, leases.tables:
             yield from part(result)
+        yield from kept_notes([*result.get("rate_rows", ()), *result["advice"].get("aim", ())])
+
+
+def kept_notes(rows: Sequence[Row]) -> list[str]:
+    """Return what the verdicts of these rows mean."""
+    return [f"{word}: {meaning}" for word, meaning in KEPT.items() if word in map(kept_text, rows)]
 
 
 def ratio_cell(ratio: dict[str, Any]) -> str:

@@ -262,9 +262,16 @@ def _core(row: Row) -> str:
     return figure_text(row.get("core", "compiled"))
 
 
+def deployment(result: Result) -> str:
+    """Return how the cell of a sweep was reached and made up, after a comma; "" for the plain way."""
+    ways = {"proxy": ", behind the proxy", "witness": ", with a witness"}
+    return "".join(text for key, text in ways.items() if inner(result, "settings", key))
+
+
 def _sweep_points(result: Result) -> dict[str, Number]:
+    where = deployment(result)
     return {
-        f"{_core(row)}, {row.get('fsync')}, {_setting(row)}: {load_text(row)}": number(row.get("rps"))
+        f"{_core(row)}, {row.get('fsync')}, {_setting(row)}: {load_text(row)}{where}": number(row.get("rps"))
         for row in all_rows(result)
     }
 
@@ -275,9 +282,13 @@ def advice_sentences(result: Result) -> list[str]:
     sentences = [*about_aim(result), *tail * has_aim, *likeness.sentences(result), *about_round_trips(result)]
     sentences += [*result["advice"]["sentences"], *leases.sentences(result)]
     sentences += [result["advice"].get("result"), *about_rates(result), *tail * (not has_aim)]
-    if any(control.get("differs") for control in result.get("controls", ())):
-        sentences.append("The control differed from an equal setting, so doubt all small differences of this run.")
-    return [str(sentence) for sentence in sentences if sentence]
+    return [str(sentence) for sentence in (*sentences, about_control(result)) if sentence]
+
+
+def about_control(result: Result) -> str:
+    """Return a warning if a sweep has found a difference between equal settings."""
+    differs = any(control.get("differs") for control in result.get("controls", ()))
+    return "The control differed from an equal setting, so doubt all small differences of this run." * differs
 
 
 def advice_table(result: Result) -> Table | None:
@@ -286,7 +297,7 @@ def advice_table(result: Result) -> Table | None:
     if not isinstance(sentences, list) or not isinstance(lines, str):
         return None
     where = " on the emulated hardware" if "machine" in result and emulation(result) else ""
-    heading = f"for the {inner(result, 'advice', 'core')} core{where}"
+    heading = f"for the {inner(result, 'advice', 'core')} core{deployment(result)}{where}"
     code = str(result["advice"].get("changes", result["advice"].get("command", f"# cell.toml\n{lines}")))
     return Table("Advice", [heading], [[one] for one in advice_sentences(result)], prose=True, code=code)
 
@@ -314,11 +325,16 @@ def sweep_panels(result: Result, core: str = "") -> list[list[Lines]]:
     )
     plain = [row for row in result["rows"] if core in ("", _core(row))]
     if "batch_rows" not in result:  # a result of a release
-        return batch_curves(plain)
+        return _with_points(batch_curves(plain))
     baseline = next((row for row in plain if "versus" not in row), plain[0])
     aim_ms = number(inner(result, "settings", "p99_ms"))
     by_size, by_load = curves_of.by_batch_size(rows), curves_of.by_load(plain, baseline)
-    return [*by_size, *batch_curves(plain), *by_load, *curves_of.by_offered_rate(offered, aim_ms)]
+    return _with_points([*by_size, *batch_curves(plain), *by_load, *curves_of.by_offered_rate(offered, aim_ms)])
+
+
+def _with_points(pairs: list[list[Lines]]) -> list[list[Lines]]:
+    kept = ([one for one in pair if any(any(series.y) for series in one.series)] for pair in pairs)
+    return [*filter(None, kept)]
 
 
 def batch_curves(rows: Sequence[Row]) -> list[list[Lines]]:

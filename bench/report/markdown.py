@@ -10,7 +10,7 @@ from itertools import takewhile
 from pathlib import Path
 from textwrap import fill
 
-from . import front, headlines, overviews
+from . import front, headlines, overviews, screen
 from .figures import Axis, Bars, Dots, to_png
 from .kinds import Result, advice_table, failover_lines, peer_title, peer_versus, rounded_text
 from .machine import build, busy_remark, emulation
@@ -178,8 +178,8 @@ def _tables(runs: Sequence[Result]) -> dict[str, str]:
         tables |= _marked([run], {name: "\n\n".join(texts) for name, texts in own.items()})
     if run := _newest(runs, "peers", _has_rivals):
         tables |= _marked([run], {"machine": _machine(run)})
-    if (run := _newest(runs, "sweep", _has_intervals)) and (advice := advice_table(run)):
-        tables |= _marked([run], {"advice": _advice(advice)})
+    if (run := _newest(runs, "sweep", _has_intervals)) and advice_table(run):
+        tables |= _marked([run], {"advice": "\n".join(["```text", *screen.lines(run), "```"])})
     if run := _newest(runs, "table1", _has_five):
         tables |= _marked([run], {"paper-picture": "![The paper's table 1, with both cores](table1.png)"})
     empty = [run for run in runs if run["kind"] == "failover" and not run["settings"].get("fill_mib")]
@@ -240,13 +240,6 @@ def _rates(name: str, run: Result | None) -> dict[str, str]:
         return {}
     rates = [part for part in parts_of(run) if isinstance(part, Table) and part.rows and part.name in _RATES]
     return _marked([run], {name: "\n\n".join(map(_titled, rates))}) if rates else {}
-
-
-def _advice(advice: Table) -> str:
-    """Return the advice of a sweep as its command prints it."""
-    items = (fill(row[-1], PROSE_COLUMNS, initial_indent="* ", subsequent_indent="  ") for row in advice.rows)
-    lines = [f"{advice.title} {advice.columns[-1]}", *items, *["", advice.code] * bool(advice.code)]
-    return "\n".join(["```text", *lines, "```"])
 
 
 def _newest(runs: Sequence[Result], kind: str, fits: Callable[[Result], bool]) -> Result | None:

@@ -18,7 +18,7 @@ from typing import Any
 from .. import places
 from . import machine, withholding
 
-BUILD, OUT = places.BUILD, places.OUT
+DATA, OUT = places.DATA, places.OUT
 _LOCK = "running"  # in the directory of a run, which holds a lock on it
 
 Row = dict[str, Any]
@@ -41,26 +41,26 @@ def facts(directory: Path) -> Facts:
 
 @contextmanager
 def data_in(directory: Path | None) -> Iterator[None]:
-    """Put the data of the runs below that directory meanwhile, in place of BUILD."""
-    global BUILD
-    usual, BUILD = BUILD, directory.absolute() if directory else BUILD
+    """Put the data of the runs below that directory meanwhile, in place of DATA."""
+    global DATA
+    usual, DATA = DATA, directory.absolute() if directory else DATA
     try:
         yield
     finally:
-        BUILD = usual
+        DATA = usual
 
 
 @contextmanager
 def workspace() -> Iterator[tuple[Path, Facts]]:
     """Yield a temporary directory for the data of a run, and the facts of its machine and disk."""
-    BUILD.mkdir(parents=True, exist_ok=True)
-    for left in filter(_is_abandoned, sorted(BUILD.glob("bench-" + "?" * 8))):
+    DATA.mkdir(parents=True, exist_ok=True)
+    for left in filter(_is_abandoned, sorted(DATA.glob("bench-" + "?" * 8))):
         print(f"bench: {left} has the data of a run that was killed, which you can delete", file=sys.stderr)
-    temporary = tempfile.TemporaryDirectory(prefix="bench-", dir=BUILD)
+    temporary = tempfile.TemporaryDirectory(prefix="bench-", dir=DATA)
     try:
         with temporary as name, open(Path(name, _LOCK), "w") as lock:
             fcntl.flock(lock, fcntl.LOCK_EX)
-            yield Path(name), facts(BUILD)
+            yield Path(name), facts(DATA)
     finally:
         shutil.rmtree(temporary.name, ignore_errors=True)  # Ctrl-C may have hit the removal
 

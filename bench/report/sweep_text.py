@@ -7,13 +7,13 @@ from typing import Any
 
 from rich.console import Console
 
-from ..places import BUILD, program
+from ..places import DATA, program
 from ..systems import distance
 from . import choice, grounds, intervals, likeness
 from .aims import answer, is_crowded
 from .intervals import ratio_text
 from .kinds import advice_table, bytes_text
-from .latencies import FLAWS, latency_notes, latency_text
+from .latencies import FLAWS, latency_notes, latency_text, shown
 from .results import Row
 from .tables import Parts, Printer, Table, print_notes
 
@@ -28,7 +28,8 @@ def tables(result: dict[str, Any], is_wide: bool = True, explains: bool = True) 
     policies = list(dict.fromkeys(row["fsync"] for row in rows))
     for core, load in dict.fromkeys((row["core"], choice.load_text(row)) for row in rows):
         mine = [row for row in rows if (row["core"], choice.load_text(row)) == (core, load)]
-        yield _table(sorted(mine, key=lambda row: policies.index(row["fsync"])), is_wide)
+        yield _table(mine := sorted(mine, key=lambda row: policies.index(row["fsync"])), is_wide)
+        yield _rounds_table(mine)
     if result.get("rate_rows"):
         yield _rates_table(result["rate_rows"])
     yield from (*grounds.tables(result), *likeness.tables(result), *distance.lines(result))
@@ -84,7 +85,12 @@ def _notes(result: dict[str, Any]) -> Iterator[str]:
     if "program" in settings:
         yield "rates are the master's operations; a p99 is that of batches, from their proposal to their replies"
     rows = [*choice.all_rows(result), *result.get("rate_rows", ())]
-    yield from latency_notes(rows, ["p99_ms"])
+    yield from latency_notes(rows, TIMES)
+    if any("versus" in row and "rate" not in row for row in rows):
+        yield (
+            "a ratio of rates is the geometric mean of those within each round, from eight rounds on without their "
+            "highest and lowest sixth; so it can differ from the quotient of two rows. The report has the rounds"
+        )
     if repeats := sum(row.get("repeats", 0) for row in rows):
         windows = "1 window, which was" if repeats == 1 else f"{repeats} windows, which were"
         yield f"the master changed in {windows} repeated: the figures lack those pauses"
@@ -95,7 +101,8 @@ def _options(result: dict[str, Any]) -> str:
     options = {"--sync": result["machine"].get("emulated_sync_ms"), "--delay": result["settings"]["delay_ms"]}
     workload = result["settings"].get("workload_options")
     text = "".join(f" {name} {ms:g}" for name, ms in options.items() if ms)
-    if (directory := result["machine"].get("directory")) not in (None, str(BUILD.resolve())):
+    text += "".join(f" --{name}" for name in ("proxy", "witness") if result["settings"].get(name))
+    if (directory := result["machine"].get("directory")) not in (None, str(DATA.resolve())):
         text += f" --data-dir {shlex.quote(directory)}"
     return f"{text} {workload}" if workload else text
 
@@ -109,14 +116,25 @@ def _table(rows: Sequence[Row], is_wide: bool) -> Table:
     counted = {key: heading for key, heading in COUNTED.items() if key in first} | _flaws(rows)
     times = {key: heading for key, heading in TIMES.items() if key == "p99_ms" or "rate" in first and key in first}
     has_medians = any("p50" in row.get("versus", ()) for row in rows)
-    what = grounds.RATIOS[choice.median_key(first) if has_medians else "rps"]
+    median = choice.median_key(first)
+    what = grounds.RATIOS[median if has_medians else "rps"]
     versus = f"{what} against its baseline" if is_wide else f"{what} ratio\n(?: unsure)"
     table = Table.headed(title, "fsync, batch limit", "requests/s", *times.values(), *counted.values(), versus)
     for row in rows:
         rate = f"{row['rps']:,.0f}" if "rate" in row else figure(row, "rps", ",.0f")
         figures = rate, *(_percentile(row, key) for key in times), *(f"{row[key]:,.0f}" for key in counted)
-        table.add_row(choice.setting_text(row), *figures, versus_text(row) if is_wide else _short_versus(row))
+        pair = [one for one in rows if one is row or choice.setting_text(one) == row.get("versus", {}).get("baseline")]
+        is_withheld = has_medians and "versus" in row and any(shown(one, median) is None for one in pair)
+        ratio = "-" if is_withheld else versus_text(row) if is_wide else _short_versus(row)
+        table.add_row(choice.setting_text(row), *figures, ratio)
     return table
+
+
+def _rounds_table(rows: Sequence[Row]) -> Table:
+    numbers = map(str, range(1, 1 + max(len(row["rps_of_rounds"]) for row in rows)))
+    cells = [(choice.setting_text(row), *(f"{rps:,.0f}" for rps in row["rps_of_rounds"])) for row in rows]
+    title = f"Requests/s in each round: {choice.load_text(rows[0])}, {rows[0]['core']} core"
+    return Table(title, ["fsync, batch limit", *numbers], [*cells], folded=True, name="rounds")
 
 
 def _flaws(rows: Sequence[Row]) -> dict[str, str]:

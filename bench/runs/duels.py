@@ -36,7 +36,7 @@ def run(times: int, console: Console) -> dict[str, Any]:
             gaps = _gaps(replicas, times)
             low, median, most = np.percentile(gaps, (0, 50, 100))
             rows.append({"replicas": replicas, "masters": times, "min": low, "median": median, "max": most})
-    return results.result("duels", results.facts(results.BUILD), {"times": times}, rows)
+    return results.result("duels", results.facts(results.DATA), {"times": times}, rows)
 
 
 def _gaps(replicas: int, times: int) -> Sequence[float]:

@@ -89,8 +89,8 @@ class Trial:
 
 def run(members: int, console: Console) -> dict[str, Any]:
     """Measure each type with that many members, and with a tenth, in a process whose allocator has no history."""
-    results.BUILD.mkdir(exist_ok=True)
-    facts, rows = results.facts(results.BUILD), []
+    results.DATA.mkdir(exist_ok=True)
+    facts, rows = results.facts(results.DATA), []
     with Steps(len(ADDS), console) as step, ProcessPoolExecutor(1, max_tasks_per_child=1) as fresh:
         for kind in ADDS:
             step(kind)

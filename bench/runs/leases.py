@@ -46,9 +46,10 @@ def compare(cells: Mapping[str, Windows], like: Point, rounds: int, seconds: flo
             if done:
                 points[reads].runs.append(figures)
                 points[reads].histograms.append(measured)
-    figure, of_rounds = _deciding(list(points.values()))
     rows = [point.row() | {"reads": reads} for reads, point in points.items()]
-    return {"rows": rows, "figure": figure, "ratio": asdict(intervals.ratio(of_rounds, 1, 0, 1))}
+    figure, of_rounds = _deciding(list(points.values()))
+    first, second = (row["reading"]["p50_ms"] if figure == "reading" else row[figure] for row in rows)
+    return {"rows": rows, "figure": figure, "ratio": asdict(intervals.ratio(of_rounds, 1, 0, 1).at(second / first))}
 
 
 def _deciding(points: list[Point]) -> tuple[str, list[list[float]]]:

@@ -137,7 +137,7 @@ def _run(
     measure: Callable[[Callable[[str], None]], Measured],
     console: Console,
 ) -> dict[str, Any]:
-    facts = results.facts(results.BUILD)
+    facts = results.facts(results.DATA)
     with Steps(1, console) as step:
         step.rename(f"{workload.shape} for {seconds:g} s")
         found = measure(step.rename)

@@ -30,12 +30,12 @@ from ..load.measuring import Steps
 from ..load.workload import Workload
 from ..report import machine, results
 from ..report.tables import Parts, from_rich, print_parts
-from ..systems import distance, patient
+from ..systems import patient
 from ..systems.guest import RunningCell, Visit
 from ..systems.swept import SweptCell
 from . import stages
 from .grid import Load, Setting, row_name
-from .windows import new_cell, setting_of
+from .windows import Deployment, setting_of, started_cell
 
 FOLDER = "profiles"  # `report` takes each JSON file next to it for a result
 WINDOW_S = 2.0  # of the load, which can stop only between two
@@ -49,7 +49,7 @@ class Plan:
     seconds: float
     sample_seconds: float
     sampler: Sampler | None
-    delay_ms: float
+    deployed: Deployment
     of_follower: bool = False  # the stacks are those of a follower
 
 
@@ -105,6 +105,7 @@ def visit_cell(visit: Visit, load: Load, plan: Plan, console: Console) -> dict[s
 
 def _result(facts: results.Facts, name: str, load: Load, plan: Plan, counted: dict[str, Any]) -> dict[str, Any]:
     settings = {"row": name, **vars(plan), "workload": load.workload.name if load.workload else ""}
+    settings |= vars(settings.pop("deployed"))
     rows = stages.rows(counted["replicas"][0]) if counted["replicas"] else []
     named = (one for one in load.as_workload().requests if one.script and one.name != "script")
     scripts = {script_row(one.commands[0][1]): one.name for one in named}
@@ -120,11 +121,7 @@ def _measure(
     sampler = plan.sampler or (None if is_compiled else Sampler.py_spy)
     with ExitStack() as stack, Steps(3 + int(plan.sample_seconds / sampling.PART_S), console) as step:
         step("starting a cell")
-        cell = new_cell(stack, directory, setting, plan.delay_ms)
-        cell.launch = sampling.launch_traceable  # type: ignore[method-assign]
-        cell.start()
-        distance.wait_started(cell)
-        swept = SweptCell(stack, cell.addresses(), Login())
+        cell, swept = started_cell(stack, directory, setting, plan.deployed, is_sampled=True)
         swept.prepare(load.as_workload(), step.rename)
         for _ in range(patient.ATTEMPTS):  # on a busy machine, the master hands over
             swept.find_master()

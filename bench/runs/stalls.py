@@ -42,8 +42,8 @@ def run(keys: int, console: Console) -> dict[str, Any]:
     """Measure all phases with that many keys, each with its own store, and the allocator set as in a replica."""
     give_back()
     choose_pages(_core, memory_bytes(), wants_huge=True)
-    results.BUILD.mkdir(exist_ok=True)
-    facts = results.facts(results.BUILD)
+    results.DATA.mkdir(exist_ok=True)
+    facts = results.facts(results.DATA)
     rows: list[Row] = []
     for phase in (_grow, _expire, _clear, _small, _middling, _large):
         with console.status(phase.__name__.strip("_")):

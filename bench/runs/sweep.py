@@ -26,7 +26,7 @@ from ..systems.policies import MARKED
 from . import leases, rates, turns
 from .grid import BASE, DEFAULT, Grid, Load, Setting
 from .turns import Point, Table
-from .windows import WARM_UP_S, TunedCell, Windows, setting_of, values_of
+from .windows import WARM_UP_S, Deployment, TunedCell, Windows, setting_of, values_of
 
 QUICK_S = 150.0  # a quick sweep begins no round that would end later
 POLICIES = ("always", "interval:100", "never")
@@ -187,7 +187,7 @@ def run(
     rounds: int,
     seconds: float,
     console: Console,
-    delay_ms: float = 0.0,
+    deployed: Deployment,
     limit_s: float = inf,
     offers: Offers | None = None,
 ) -> dict[str, Any]:
@@ -198,14 +198,14 @@ def run(
     """
     began, cores = time.monotonic(), list(dict.fromkeys(grid.cores))
     _check(grid)
-    sweep = _Sweep(grid, rounds, seconds, offers, {"delay_ms": delay_ms})
+    sweep = _Sweep(grid, rounds, seconds, offers, {**vars(deployed)})
     sweep.core_s = _planned_s(grid, rounds, seconds, limit_s) / len(cores)
     with results.workspace() as (directory, facts), results.keeping(lambda: sweep.result(facts)):
         for done, core in enumerate(cores, 1):
             with ExitStack() as stack, Steps(0, console) as step:
                 step.later_s = sweep.core_s * (len(cores) - done + 1)
                 step(f"{core} core: starting")
-                new_cell = partial(TunedCell, stack, setting=replace(grid.base, core=core), delay_ms=delay_ms)
+                new_cell = partial(TunedCell, stack, setting=replace(grid.base, core=core), deployed=deployed)
                 leased = partial(new_cell, directory / core / "leased", reads="lease") if done == 1 else None
                 cell = new_cell(directory / core / "swept")
                 sweep.measure(cell, core, began + limit_s * done / len(cores), step, leased)

@@ -5,16 +5,17 @@ import sys
 import time
 from collections.abc import Callable
 from contextlib import ExitStack, closing
-from dataclasses import replace
+from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Any
 
 from fastpaxos_live.client.login import Login
 from fastpaxos_live.ops.errors import CommandFailed
+from fastpaxos_live.ops.profile.sampling import launch_traceable
 from fastpaxos_live.ops.remote.query import fetch
 from fastpaxos_live.server.peers.watcher import memory_file
-from fastpaxos_live.testing import Cell, wait_until
-from fastpaxos_live.text import parse_address
+from fastpaxos_live.testing import HOST, Cell, wait_until
+from fastpaxos_live.text import Address, parse_address
 
 from ..load import build, pauses, real
 from ..load.errors import LoadError
@@ -22,7 +23,7 @@ from ..load.generator import Measured
 from ..load.program import Program, counted
 from ..load.redis_benchmark import SetupError
 from ..load.workload import Workload
-from ..systems import distance, patient
+from ..systems import distance, patient, routes
 from ..systems.contestants import CORES, REPLICAS
 from ..systems.policies import MARKED, fsync_of, policy_of
 from ..systems.swept import PART_S, TIMEOUT_S, SweptCell
@@ -32,16 +33,35 @@ from .turns import Point
 WARM_UP_S = 0.05
 START_S = 30.0  # for a program to send its first write
 COMPARED_RATES = 300.0, 5000.0  # between these a replay has enough requests, and leaves the cell at ease
+PROXY = "--with-parent", "--wait", "60"  # it is as patient as the cell
 STARTS_MAX = 5  # of a program, for one window
 
 _Data = tuple[Workload | None, int]  # a workload, and the size of its values
 
 
-def new_cell(stack: ExitStack, directory: Path, setting: Setting, delay_ms: float = 0.0, **options: Any) -> Cell:
-    """Return a cell as the sweep measures it, not started yet. It ends with the stack."""
+@dataclass(frozen=True)
+class Deployment:
+    """How a benchmark's own cell is made up and reached."""
+
+    delay_ms: float = 0.0
+    proxy: bool = False  # the load goes through one
+    witness: bool = False  # the last replica is one
+
+
+def started_cell(
+    stack: ExitStack, directory: Path, setting: Setting, deployed: Deployment, is_sampled: bool = False, **options: Any
+) -> tuple[Cell, SweptCell]:
+    """Start a cell as the sweep measures it. It ends with the stack."""
     options |= {"replicas": REPLICAS, "core": CORES[setting.core], "fsync": str(fsync_of(setting.fsync))}
     limits = setting.limits() | ({"sync_mark": True} if setting.fsync == MARKED else {})
-    return patient.new_cell(stack, directory, delay_ms, limits, **options)
+    witnesses = [REPLICAS] * deployed.witness
+    cell = patient.new_cell(stack, directory, deployed.delay_ms, limits, witnesses=witnesses, **options)
+    if is_sampled:
+        cell.launch = launch_traceable  # type: ignore[method-assign]
+    cell.start()
+    distance.wait_started(cell)
+    port = stack.enter_context(routes.proxy(directory, None, [*cell.ports.values()], *PROXY)) if deployed.proxy else 0
+    return cell, SweptCell(stack, cell.addresses(), Login(), Address(HOST, port) if port else None)
 
 
 def values_of(setting: Setting) -> dict[str, str]:
@@ -162,7 +182,7 @@ class Windows:
         starts, deadline = 0, time.monotonic() + START_S
         is_sending = True
         while starts <= STARTS_MAX and time.monotonic() < deadline:
-            if program.keep_running(self.cell.address):
+            if program.keep_running(self.cell.proxy or self.cell.address):
                 starts, is_sending = starts + 1, False
             self.cell.allowed_bytes(self.cell.info(), 0)
             first = self._counters()
@@ -192,7 +212,7 @@ class TunedCell(Windows):
     """The sweep's own cell, which takes the setting of each point that is measured. It ends with the stack."""
 
     def __init__(
-        self, stack: ExitStack, directory: Path, setting: Setting, delay_ms: float, reads: str = "quorum"
+        self, stack: ExitStack, directory: Path, setting: Setting, deployed: Deployment, reads: str = "quorum"
     ) -> None:
         # Each replica counts its syncs in memory, since a mapped file on the measured disk would wait for that disk.
         counters = {i: memory_file() for i in range(1, REPLICAS + 1)}
@@ -201,15 +221,9 @@ class TunedCell(Windows):
             stack.callback(os.close, counter)
             os.ftruncate(counter, 8)
             env[i] = build.preloading("count_syncs") | {"FPL_SYNCS": f"/proc/{os.getpid()}/fd/{counter}"}
-        own = new_cell(stack, directory, setting, delay_ms, env=env, reads=reads)
+        own, swept = started_cell(stack, directory, setting, deployed, env=env, reads=reads)
         self._sync_counters = {own.ports[i]: counter for i, counter in counters.items()}
-        own.start()
-        distance.wait_started(own)
-        super().__init__(stack, SweptCell(stack, own.addresses(), Login()), setting)
-
-    def measure(self, point: Point, seconds: float) -> dict[str, float]:
-        """Return the figures of one window. Raises LoadError."""
-        return self.take(point, seconds)[0]
+        super().__init__(stack, swept, setting)
 
     def _forget_data(self) -> None:
         self.cell.at_master("FLUSHALL", lambda: self.cell.master.flushall())  # or snapshots would have it

@@ -20,11 +20,12 @@ def proxy_command(replicas: Sequence[int], port: int) -> list[str]:
 
 
 @contextmanager
-def proxy(directory: Path, source: Path | None, replicas: Sequence[int]) -> Iterator[int]:
+def proxy(directory: Path, source: Path | None, replicas: Sequence[int], *options: str) -> Iterator[int]:
     """Run a proxy of the package below `source`, or else of this one; yield its port once it has found the master."""
     (port,) = free_ports(1)
     env = inherited() | builds.variables(source)
-    with process(proxy_command(replicas, port), directory / f"proxy-{port}.log", env=env), connect(port) as client:
+    command = [*proxy_command(replicas, port), *options]
+    with process(command, directory / f"proxy-{port}.log", env=env), connect(port) as client:
         wait_until(lambda: client.dbsize() >= 0, "the proxy")
         yield port
 

@@ -41,8 +41,9 @@ class _Moved(LoadError):
 class SweptCell:
     """The connections to a cell's master. All methods raise LoadError. The trial ends with the stack."""
 
-    def __init__(self, stack: ExitStack, addresses: str, login: Login) -> None:
-        self.login = login
+    def __init__(self, stack: ExitStack, addresses: str, login: Login, proxy: Address | None = None) -> None:
+        """The load goes to the `proxy`, if there is one."""
+        self.login, self.proxy = login, proxy
         self._addresses = addresses
         self._asker = Asker(TIMEOUT_S, login)
         stack.callback(self._asker.close)
@@ -74,7 +75,7 @@ class SweptCell:
                 info = self._asker.ask(address)
                 if info and info["serving"] and info["cell_id"] == first["cell_id"]:
                     self.address = address
-                    self._driver.move_to([Server(address)])
+                    self._driver.move_to([Server(self.proxy or address)])
                     self.admin = next(one.admin for one in members_of(info) if one.name == str(info["replica"]))
                     return info
             master = next((one for one in members_of(first) if one.name == first["master"]), None)

@@ -189,14 +189,14 @@ def test_a_policy_with_a_much_longer_tail_is_not_offered():
     assert found["faster_fsync"] is None and "times the p99" in found["sentences"][1]
 
 
-def test_the_advice_names_the_loads_that_a_span_leaves_out():
+def test_the_advice_says_that_a_span_leaves_out_ratios():
     grid = replace(BYTES, fsync=("always", "never"))
     rows = [one.row() for one in points(lambda setting, _: 1 if setting.fsync == "always" else 2, 0, grid, noise=0.001)]
     for row in rows:
         if row["fsync"] == "never" and row["depth"] == 16:
             row["p99_ms_of_rounds"] = [ms * (0.2, 20)[at % 2] for at, ms in enumerate(row["p99_ms_of_rounds"])]
     said = advice.advise(rows, (M, 0))["sentences"][1]
-    assert said.endswith("times the p99. That leaves out ratios at 50x16 of 100 B, which may be noise.")
+    assert said.endswith("times the p99. These spans leave out each ratio that may be noise, or lacks samples.")
 
 
 def test_a_far_lower_p99_is_not_rounded_to_none():

@@ -45,11 +45,11 @@ class Model:
 
     pauses = {}
 
-    def __init__(self, seed, read_ms=0.4):
-        self._random, self._read_ms = np.random.default_rng(seed), read_ms
+    def __init__(self, seed, read_ms=0.4, noise=0.1):
+        self._random, self._read_ms, self._noise = np.random.default_rng(seed), read_ms, noise
 
     def take(self, point, seconds):
-        load, noise = point.load, self._random.lognormal(0, 0.1)
+        load, noise = point.load, self._random.lognormal(0, self._noise)
         write_ms = (7 if point.setting.fsync == "always" else 0.7) * noise
         under_way = min(load.requests_under_way, point.setting.batch_requests or 1e9)
         rps = min(90_000 * noise, 1000 * under_way / write_ms, load.rate or 1e9)
@@ -67,10 +67,10 @@ class Model:
         return found.figures() | more, found
 
 
-def swept(grid, seed=0, p99_ms=10):
-    run = sweep._Sweep(grid, 6, 0.25, sweep.Offers((), p99_ms), {"delay_ms": 0.0})
+def swept(grid, seed=0, p99_ms=10, rounds=6, noise=0.1):
+    run = sweep._Sweep(grid, rounds, 0.25, sweep.Offers((), p99_ms), {"delay_ms": 0.0})
     with measuring.Steps(0, Console(file=io.StringIO())) as step:
-        run.measure(Model(seed), "compiled", float("inf"), step, lambda: Model(seed + 1, 0.1))
+        run.measure(Model(seed, noise=noise), "compiled", float("inf"), step, lambda: Model(seed + 1, 0.1, noise))
     return run.result(results.Facts(Counter(), "", ""))
 
 

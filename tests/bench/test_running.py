@@ -224,7 +224,7 @@ def test_each_size_of_values_has_its_own_data(client, sweep, tmp_path):
 
 
 def test_a_run_names_the_directory_of_one_that_was_killed(tmp_path, monkeypatch, capsys):
-    monkeypatch.setattr(results, "BUILD", tmp_path)
+    monkeypatch.setattr(results, "DATA", tmp_path)
     monkeypatch.setattr(results, "facts", lambda directory: None)
     with results.workspace() as (directory, _):
         shutil.copytree(directory, tmp_path / "bench-01234567")

@@ -12,14 +12,14 @@ from pathlib import Path
 
 import pytest
 from bench.runs.grid import BASE
-from bench.runs.windows import new_cell
-from bench.systems import distance, hardware
+from bench.runs.windows import Deployment, started_cell
+from bench.systems import hardware
 from tests.bench.test_replay import APPS, bench, command_of, fresh_redis, running
 from tests.kit import ROOT
 
 from fastpaxos_live.testing import HOST
 
-ONE_SETTING = "--quick --fsync always --batch-requests 0 --rounds 2".split()
+ONE_SETTING = "--quick --explain --fsync always --batch-requests 0 --rounds 2".split()
 P99_MS = 100
 
 pytestmark = [pytest.mark.long, pytest.mark.timed]
@@ -30,9 +30,7 @@ def test_the_answer_is_what_a_limiter_in_node_achieves_on_one_connection(tmp_pat
         bench("capture", f"{HOST}:{port}", "--seconds", 2, "--out", file := tmp_path / "limiter.toml")
     with ExitStack() as stack:
         with hardware.disks(5):
-            cell = new_cell(stack, tmp_path / "cell", BASE)
-            cell.start()
-        distance.wait_started(cell)
+            cell, _ = started_cell(stack, tmp_path / "cell", BASE, Deployment())
         port, answers = cell.ports[cell.master()], {}
         for rate, seconds in (300, 5), (5000, 5), (200_000, 1):
             command, variables = command_of("limiter", port, rate, seconds)
@@ -52,9 +50,7 @@ def test_the_answer_is_what_six_workers_achieve_with_their_pipelines(tmp_path):
         bench("capture", f"{HOST}:{port}", "--seconds", 3, "--out", file := tmp_path / "scores.toml")
     with ExitStack() as stack:
         with hardware.disks(5):
-            cell = new_cell(stack, tmp_path / "cell", BASE)
-            cell.start()
-        distance.wait_started(cell)
+            cell, _ = started_cell(stack, tmp_path / "cell", BASE, Deployment())
         port, answers = cell.ports[cell.master()], {}
         # Without pipelines, six clients would reach 1,200 a second at most. With them it is 60,000.
         for rate, seconds in (1800, 5), (5000, 5), (80_000, 1):
