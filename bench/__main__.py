@@ -54,8 +54,6 @@ FURTHER: dict[str, dict[Command, str]] = {
         profiling.hotpath: "Single parts of the hot path, on both cores.",
         regressions.stalls: "The longest batch while the store grows and shrinks.",
         regressions.large: "The longest step on a huge collection.",
-        regressions.duels: "Simulated elections with dueling candidates.",
-        regressions.churn: "Check that the master changes only with a cause.",
         pages.tables: "Write the manual's tables from saved results.",
         pages.docs: "Measure and write all of the manual's tables.",
     },

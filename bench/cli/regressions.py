@@ -6,8 +6,6 @@ import typer
 
 from ..report.results import OUT
 from ..runs import against as against_run
-from ..runs import churn as churn_run
-from ..runs import duels as duels_run
 from .options import AsJson, Out, Seconds
 from .running import fail, need_checkout, run
 
@@ -37,27 +35,6 @@ def against(
     )  # fmt: skip
     if require is not None and (slow := against_run.slower(result, require)):
         fail(f"below {require:g} of {commit}: {', '.join(slow)}", 1)
-
-
-def duels(
-    as_json: AsJson = False,
-    out: Out = OUT,
-    times: Annotated[int, typer.Option(min=1, help="Elections for each cell size.")] = 100,
-) -> None:
-    """Simulate dueling candidates: how many leases an election takes if all followers time out at once."""
-    run(lambda console: duels_run.run(times, console), duels_run.show, as_json, out, ())
-
-
-def churn(
-    as_json: AsJson = False,
-    out: Out = OUT,
-    hours: Annotated[float, typer.Option(min=0.01, help="Hours of simulated time.")] = 24.0,
-    minutes: Annotated[float, typer.Option(min=0.1, help="Minutes of real time at full load.")] = 10.0,
-) -> None:
-    """Check for master churn, in a simulated day and at full load. Fail if the master changes without cause."""
-    result = run(lambda console: churn_run.run(hours, minutes, console), churn_run.show, as_json, out, ())
-    if wrong := result["wrong"]:
-        fail("; ".join(wrong), 1)
 
 
 def stalls(

@@ -12,7 +12,6 @@ from .intervals import Interval
 from .latencies import shown
 from .results import Row
 
-NEAR = 1 / intervals.MARGIN
 EQUAL = "no measurable difference"
 
 Limits = tuple[int, ...]  # batch_bytes and window, and perhaps batch_requests and io_threads

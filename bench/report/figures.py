@@ -86,22 +86,6 @@ class Lines:
 
 
 @dataclass(frozen=True)
-class HeatMap:
-    """A value for each pair of settings. Colours span `low` to `high`, the same in maps that are compared."""
-
-    name: str
-    title: str
-    x_title: str
-    y_title: str
-    x_labels: Sequence[str]
-    y_labels: Sequence[str]
-    values: Sequence[Sequence[Number]]  # by y, then x
-    unit: str
-    low: float
-    high: float
-
-
-@dataclass(frozen=True)
 class Bars:
     """Ratios, as bars from 1, each with its range. Only for PNGs."""
 
@@ -114,7 +98,7 @@ class Bars:
     axis: Axis
 
 
-Figure = Dots | Lines | HeatMap
+Figure = Dots | Lines
 
 
 def short(value: Number) -> str:
@@ -240,7 +224,7 @@ def to_html(figure: Figure) -> str:
     import plotly.graph_objects as go
 
     drawing, figure = go.Figure(), _as_text(figure)
-    height = {Dots: _plotly_dots, Lines: _plotly_lines, HeatMap: _plotly_heat_map}[type(figure)](go, drawing, figure)
+    height = {Dots: _plotly_dots, Lines: _plotly_lines}[type(figure)](go, drawing, figure)
     drawing.update_layout(
         template="none", height=height, margin={"l": 12, "r": 16, "t": 8, "b": 8}, paper_bgcolor="white",
         font={"family": FONT, "size": 13, "color": INK}, hoverlabel={"bgcolor": "white", "font": {"color": INK}},
@@ -263,8 +247,6 @@ def _as_text(figure: Figure) -> Figure:
     if isinstance(figure, Lines):
         series = [replace(one, name=_plain(one.name), texts=[*map(_plain, one.texts)]) for one in figure.series]
         return replace(figure, series=series, x_labels=[*map(_plain, figure.x_labels)])
-    if isinstance(figure, HeatMap):
-        return replace(figure, x_labels=[*map(_plain, figure.x_labels)], y_labels=[*map(_plain, figure.y_labels)])
     return figure
 
 
@@ -336,22 +318,6 @@ def _plotly_lines(go: Any, drawing: Any, figure: Lines) -> int:
     return room + 380
 
 
-def _plotly_heat_map(go: Any, drawing: Any, figure: HeatMap) -> int:
-    place = f"{figure.x_title} %{{x}}<br>{figure.y_title} %{{y}}<br>"
-    drawing.add_trace(
-        go.Heatmap(
-            x=list(figure.x_labels), y=list(figure.y_labels), z=[list(row) for row in figure.values],
-            text=[[short(value) for value in row] for row in figure.values], texttemplate="%{text}",
-            zmin=figure.low, zmax=figure.high, colorscale="Cividis", xgap=2, ygap=2,
-            colorbar={"title": {"text": figure.unit, "side": "right"}, "thickness": 12, "tickformat": "~s"},
-            hovertemplate=place + f"%{{z:,.4~r}} {figure.unit}<extra></extra>",
-        )
-    )  # fmt: skip
-    drawing.update_xaxes(type="category", title={"text": figure.x_title})
-    drawing.update_yaxes(type="category", title={"text": figure.y_title})
-    return 120 + 46 * max(len(figure.y_labels), 3)
-
-
 # --- matplotlib
 def _without_mathematics[**P](draw: Callable[P, Path]) -> Callable[P, Path]:
     # matplotlib takes what is between two dollar signs for a formula, and fails on a wrong one.
@@ -372,7 +338,7 @@ def to_png(figure: Figure | Bars, directory: Path) -> Path:
 
     drawing = matplotlib.figure.Figure(figsize=(8, _png_height(figure)), layout="constrained")
     axes = drawing.subplots()
-    {Dots: _png_dots, Lines: _png_lines, HeatMap: _png_heat_map, Bars: _png_bars}[type(figure)](drawing, axes, figure)
+    {Dots: _png_dots, Lines: _png_lines, Bars: _png_bars}[type(figure)](drawing, axes, figure)
     drawing.suptitle("\n".join(wrap(figure.title, 95)), x=0.01, ha="left", fontsize=11, color=INK)
     for side in ("top", "right"):
         axes.spines[side].set_visible(False)
@@ -409,8 +375,6 @@ def panels_to_png(title: str, rows: Sequence[Sequence[Dots | Lines]], path: Path
 def _png_height(figure: Figure | Bars) -> float:
     if isinstance(figure, Dots | Bars):
         return 1.8 + 0.28 * len(figure.labels)
-    if isinstance(figure, HeatMap):
-        return 1.6 + 0.5 * max(len(figure.y_labels), 3)
     return 5.0
 
 
@@ -479,18 +443,3 @@ def _png_bars(drawing: Any, axes: Any, figure: Bars) -> None:
     axes.set_yticks(places, figure.labels)
     axes.invert_yaxis()
     axes.grid(axis="x", color=GRID, zorder=0)
-
-
-def _png_heat_map(drawing: Any, axes: Any, figure: HeatMap) -> None:
-    values = [[math.nan if value is None else value for value in row] for row in figure.values]
-    image = axes.imshow(values, cmap="cividis", vmin=figure.low, vmax=figure.high, aspect="auto", origin="lower")
-    middle = (figure.low + figure.high) / 2
-    for y, row in enumerate(figure.values):
-        for x, value in enumerate(row):
-            colour = "white" if value is None or value < middle else "black"
-            axes.text(x, y, short(value), ha="center", va="center", color=colour, fontsize=9)
-    axes.set_xticks(range(len(figure.x_labels)), list(figure.x_labels))
-    axes.set_yticks(range(len(figure.y_labels)), list(figure.y_labels))
-    axes.set_xlabel(figure.x_title)
-    axes.set_ylabel(figure.y_title)
-    drawing.colorbar(image, label=figure.unit, format=lambda value, _: short(value))

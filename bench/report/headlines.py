@@ -16,7 +16,6 @@ PEERS = {
     ("redis alone", "valkey alone"): "without replicas",
 }
 
-Line = tuple[str, str, float, float, float]  # the other system, the loads, the ratio, and its lowest and highest value
 
 
 class Ratio(NamedTuple):
@@ -50,11 +49,6 @@ def comparisons(table1: Result, peers: Result, saturation: Result, cloud: Result
     """Return the rows for the results of these three commands. `cloud` is one of `peers` on emulated hardware."""
     emulated = of_peers(cloud, "emulated cloud: ") if cloud else ()
     return [*of_peers(peers), *emulated, _of_threads(saturation), *of_paper(table1)]
-
-
-def lines(table1: Result, peers: Result, saturation: Result) -> list[Line]:
-    """Return the mean and the worst load of each comparison."""
-    return [(one.beside, *ratio) for one in comparisons(table1, peers, saturation) for ratio in (one.mean, one.worst)]
 
 
 def _ratio(load: str, value: float, of_rounds: Sequence[float]) -> Ratio:

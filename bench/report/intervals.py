@@ -129,21 +129,9 @@ def ratio_text(value: float) -> str:
     return f"{value:,.0f}" if value >= 10 else f"{value:.2f}" if value >= 0.01 else f"{value:.3f}"
 
 
-def spread_text(value: float, high: float | None) -> str:
-    """Return the width of an interval as text: in percent, or its ends if it is too wide to be nearly symmetric."""
-    if high is None:
-        return ""
-    factor = high / value
-    return f"\N{PLUS-MINUS SIGN}{factor - 1:.0%}" if factor < 1.5 else f"({_short(value / factor)} to {_short(high)})"
-
-
 def deviation_text(rounds: Sequence[float]) -> str:
     """Return the standard deviation in percent of the mean. Unlike an interval, it means something after few rounds."""
     return f"\N{PLUS-MINUS SIGN}{np.std(rounds, ddof=1) / np.mean(rounds):.0%}" if len(rounds) > 1 else ""
-
-
-def _short(number: float) -> str:
-    return f"{float(f'{number:.2g}'):,.0f}" if number >= 10 else f"{number:.2g}"
 
 
 def _around(centre: float, width: float) -> Interval:

@@ -110,12 +110,6 @@ def names_in(rows: Sequence[Row], key: str) -> list[str]:
     return list(dict.fromkeys(name for row in rows if isinstance(row.get(key), dict) for name in row[key]))
 
 
-def rest(rows: Sequence[Row], shown: Sequence[str]) -> list[str]:
-    """Return the keys of plain values that are not shown yet."""
-    keys = dict.fromkeys(key for row in rows for key, value in row.items() if not isinstance(value, dict | list))
-    return [key for key in keys if key not in (*shown, *_FOR_PROGRAMS)]
-
-
 # --- cells side by side: quick, peers
 def _cell(result: Result) -> str:
     # The commands that record no number of replicas always start three.

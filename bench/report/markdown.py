@@ -8,20 +8,16 @@ from collections import Counter
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from itertools import takewhile
 from pathlib import Path
-from textwrap import fill
 
 from . import front, headlines, overviews, screen
 from .figures import Axis, Bars, Dots, to_png
 from .kinds import Result, advice_table, failover_lines, peer_title, peer_versus, rounded_text
 from .machine import build, busy_remark, emulation
 from .report import ReportError, need, read
-from .tables import PROSE_COLUMNS, Table, parts_of
+from .tables import Table, parts_of
 from .timeline import ABOUT, FILE, draw
 
-OURS = "compiled"
-ONE = "compiled alone"
 ALONE = ("redis alone", "valkey alone")
-FASTER = "redis or valkey"
 # The loads in the picture of the ratios, if a run has more loads than these.
 _MAIN_LOADS = (
     "SET 1 x 1, 5 B", "SET 50 x 1, 100 B", "SET 50 x 16, 100 B", "GET 50 x 1, 100 B", "GET 50 x 16, 100 B",

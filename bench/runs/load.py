@@ -3,7 +3,6 @@
 import secrets
 from collections.abc import Callable, Sequence
 from contextlib import closing
-from dataclasses import replace
 from functools import partial
 from math import inf
 from typing import Any, NamedTuple
@@ -22,7 +21,7 @@ from ..load.driver import Driver, Server, check, failure
 from ..load.generator import CONNECT_S, RELATIVE_ERROR, Load, Measured
 from ..load.measuring import Steps, medians
 from ..load.redis_benchmark import Shape
-from ..load.workload import Workload, plain
+from ..load.workload import Workload
 from ..report import likeness, results
 from ..report import seconds as by_second
 from ..report.latencies import FLAWS, latency_notes, latency_text
@@ -34,14 +33,6 @@ SHAPES = (Shape(1, 1), Shape(50, 1), Shape(50, 16), Shape(50, 64))
 COMMANDS = {"SET": 0.0, "GET": 1.0}
 SEED_BITS = 32
 BOTH = ("loadgen", "redis-benchmark")
-
-
-def run(host: str, port: int, asked: Load, seconds: float, console: Console) -> dict[str, Any]:
-    """Load a server with SETs and GETs, as `run_workload` does. Raises LoadError."""
-    values = {name: getattr(asked, name) for name in ("shape", "rate", "keys", "zipf", "value_bytes")}
-    workload = replace(plain(asked.read_share), **values)
-    measure = partial(generator.measure, port, asked, seconds, host)
-    return _run(Address(host, port), workload, seconds, asked.wait_replicas, lambda say: measure(), console)
 
 
 def run_workload(

@@ -26,7 +26,6 @@ from ..systems import distance, programs
 from ..systems.contestants import SHIPPED, master_port, redis_server
 from . import restoring
 
-KEYS = 1_000_000
 VALUE_BYTES = 100
 TIMES = 10  # as much data, for the second run of the archiver
 LOAD = Shape(50, 16)

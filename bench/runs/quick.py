@@ -16,7 +16,6 @@ from ..systems import contestants
 from .beside import SHARED, contest, counted_turns
 
 COMMANDS = ("set", "get")
-CONTESTANTS = ("compiled", "reference", "redis alone")
 SHAPES = (Shape(1, 1), Shape(20, 1), Shape(50, 16))
 
 

@@ -36,7 +36,6 @@ LOADS = {
     "95 % GET": (0.95, (Place(OFF, "follower"), Place(ON, "follower"))),
     "SET": (0.0, (Place(OFF, "master"), Place(ON, "master"))),
 }
-PLACES = tuple(Place(reads, role) for role in ("master", "follower") for reads in (OFF, ON))
 
 
 def run(rounds: int, seconds: float, console: Console) -> dict[str, Any]:

@@ -1,9 +1,7 @@
 """`python -m bench stages`: the master's profile under SET 50 x 16, as a result that can be saved and compared."""
 
-import sys
 from typing import Any
 
-import rich.table
 from rich.console import Console
 
 from fastpaxos_live.ops.errors import CommandFailed
@@ -14,7 +12,7 @@ from ..load.errors import LoadError
 from ..load.measuring import Steps
 from ..load.redis_benchmark import Shape
 from ..report import results
-from ..report.tables import Parts, Printer, Table, pieces
+from ..report.tables import Parts, Printer, Table
 
 SHAPE = Shape(50, 16)
 
@@ -43,11 +41,6 @@ def stages_table(title: str, stages: list[results.Row]) -> Table:
         nanoseconds = f"{row['ns_per_operation'] or 0:,.0f}"
         shown.add_row(stage_label(row["stage"]), f"{row['share']:.1%}", nanoseconds, DOES.get(row["stage"], ""))
     return shown
-
-
-def table(title: str, stages: list[results.Row]) -> rich.table.Table:
-    """Return that table for a terminal."""
-    return next(pieces(stages_table(title, stages), sys.maxsize))
 
 
 def tables(result: dict[str, Any]) -> Parts:

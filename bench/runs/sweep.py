@@ -19,7 +19,7 @@ from ..load import driver, pauses
 from ..load.measuring import Steps
 from ..load.redis_benchmark import Shape
 from ..report import advice, choice, intervals, results, sweep_text
-from ..systems import distance, patient
+from ..systems import distance
 from ..systems.contestants import CORES, REPLICAS
 from ..systems.guest import RunningCell, Visit
 from ..systems.policies import MARKED
@@ -40,7 +40,6 @@ RATE_ROUNDS = 3
 OF_BATCHES = "Each p99 here is that of batches, which flatters small ones: judge the tail by your program's figures."
 BINDING = 2  # a limit of more than so many times the usual batch cuts none
 WINDOWS_OF_POINT = 6  # for which the time of a quick sweep must suffice, if its windows are extended
-LEASE = patient.LEASE
 
 show, tables = sweep_text.show, sweep_text.tables  # `parts_of` looks for the tables here
 

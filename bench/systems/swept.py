@@ -42,7 +42,7 @@ class SweptCell:
     """The connections to a cell's master. All methods raise LoadError. The trial ends with the stack."""
 
     def __init__(self, stack: ExitStack, addresses: str, login: Login, proxy: Address | None = None) -> None:
-        """The load goes to the `proxy`, if there is one."""
+        """Find the master. The load goes to the `proxy`, if there is one."""
         self.login, self.proxy = login, proxy
         self._addresses = addresses
         self._asker = Asker(TIMEOUT_S, login)

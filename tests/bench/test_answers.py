@@ -20,12 +20,22 @@ from tests.bench.test_commands import bench, children, result_of
 from tests.kit import ROOT
 from tests.kit.programs import require_tool
 
+from fastpaxos_live.testing import PROGRAM
+
 DIRECT = """
 import fcntl, os
 file = os.open("file", os.O_CREAT | os.O_DIRECT, dir_fd=os.open(".", 0))
 assert not fcntl.fcntl(file, fcntl.F_GETFL) & os.O_DIRECT
 fcntl.fcntl(file, fcntl.F_SETFL, os.O_DIRECT)
 assert not fcntl.fcntl(file, fcntl.F_GETFL) & os.O_DIRECT
+"""
+NOTING_LOAD = """
+import pathlib, sys, redis
+client = redis.Redis(port=int(sys.argv[1]))
+witnesses = str(client.execute_command("FPL.MEMBER", "LIST")).count("witness")
+pathlib.Path("seen").write_text(f"{client.info()['redis_mode']} {witnesses}")
+while True:
+    client.incr("n")
 """
 
 
@@ -44,8 +54,9 @@ def test_a_load_may_be_typed_as_other_commands_print_it():
 
 @pytest.mark.parametrize(
     ("words", "why"),
-    [(["--out", f"{__file__}/out"], "another --out"), (["--load", "1x1:4K"], "--value-bytes")],
-    ids=["out", "load"],
+    [(["--out", f"{__file__}/out"], "another --out"), (["--load", "1x1:4K"], "--value-bytes"),
+     (["127.0.0.1:1", "--proxy"], "the sweep's own cell")],
+    ids=["out", "load", "proxy"],
 )
 def test_a_sweep_is_refused_before_it_measures(words, why, capsys):
     assert app(["sweep", *words], standalone_mode=False)
@@ -73,6 +84,19 @@ def test_a_sweep_changes_the_settings_of_its_cell(tmp_path):
     assert syncs["never,4K"] < syncs["always,4K"] / 2 and rows["always,1M"]["p50_ms"] >= 20
     assert result["machine"]["emulated_sync_ms"] == 20 and result["advice"]["fsync"] == "always"
     assert (tmp_path / "figures/sweep.png").exists()
+
+
+@pytest.mark.long
+def test_a_quick_sweep_behind_the_proxy_and_with_a_witness_ends_with_one_screen_in_the_working_directory(tmp_path):
+    (program := tmp_path / "load.py").write_text(NOTING_LOAD)
+    grid = "--fsync always,never --batch-requests 0 --rounds 2 --seconds 0.2 --proxy --witness".split()
+    line = [*PROGRAM, "bench", "sweep", "--quick", *grid, "--run", f"{sys.executable} {program} {{port}}"]
+    done = subprocess.run(line, cwd=tmp_path, capture_output=True, text=True)
+    assert done.stdout.startswith("Advice for the compiled core, behind the proxy, with a witness\n"), done.stderr
+    assert len(done.stdout.splitlines()) < 30 and (tmp_path / "seen").read_text() == "standalone 1"
+    result = json.loads((tmp_path / "fastpaxos-bench/sweep.json").read_text())
+    assert result["machine"]["directory"] == str(tmp_path / "fastpaxos-bench")
+    assert (result["settings"]["proxy"], result["settings"]["witness"], len(result["rows"])) == (True, True, 2)
 
 
 @pytest.mark.long

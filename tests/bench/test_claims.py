@@ -131,8 +131,10 @@ def gains(reader, spans, remark):
     assert any(partial) == bool(remark)
 
 
-@claim(r'Use "always"( unless you can afford a loss|, since no gain is clear): if a majority of the machines crash '
-       r'together, "always" loses nothing, "interval:100" loses the writes of the last 100 ms, "never" loses .*')  # fmt: skip
+@claim(
+    r'Use "always"( unless you can afford a loss|, since no gain is clear): if a majority of the machines crash '
+    r'together, "always" loses nothing, "interval:100" loses the writes of the last 100 ms, "never" loses .*'
+)
 def risks(reader, why):
     def is_gain(column, cell):
         return cell.endswith("x") and (number(cell) >= 1.25 if column == "rate" else number(cell) <= 0.8)
@@ -164,7 +166,8 @@ def highest(reader, text):
 
 
 @claim(
-    r'(?:(Yes|No|Unknown): )?"(\S+)" (keeps|misses|may keep) (?:that aim|# requests/s with a p99 of 10 ms, at .*?): (.*)\.'
+    r'(?:(Yes|No|Unknown): )?"(\S+)" (keeps|misses|may keep) '
+    r'(?:that aim|# requests/s with a p99 of 10 ms, at .*?): (.*)\.'
 )
 def aim(reader, word, policy, verb, rate, evidence):
     rows = [row for row in reader.table(rf"^The aim: {rate or ''}") if row["fsync"] == policy]

@@ -17,7 +17,7 @@ from bench.load.errors import LoadError
 from bench.load.redis_benchmark import Shape
 from bench.report import markdown, results
 from bench.report.tables import Table, parts_of
-from bench.runs import churn, duels, failover, hotpath, latency, load, many_cores, peers, scale, workloads
+from bench.runs import failover, hotpath, latency, load, many_cores, peers, scale, workloads
 from bench.runs.failover import Acknowledged
 from bench.systems import etcd
 from bench.systems.contestants import Workload
@@ -168,7 +168,7 @@ def test_what_etcd_is_sent(size: int) -> None:
     assert etcd.frame(b"key", b"")[5:] == b"\x0a\x03key"
 
 
-# --- failover, duels, churn
+# --- failover
 
 
 @pytest.mark.long
@@ -202,33 +202,6 @@ def test_failover_under_load(tmp_path: Path) -> None:
     result = result_of(tmp_path, "failover", "--times", "1", "--replicas", "5", "--loaded")
     assert (result["settings"]["replicas"], result["settings"]["load"]) == (5, "full")
     assert result["summary"]["lost"] == []
-
-
-@pytest.mark.long
-@pytest.mark.parametrize("replicas", duels.SIZES)
-def test_duels_end(replicas: int) -> None:
-    """The time is simulated: each seed has the same elections on each machine."""
-    gaps = sorted(gap for seed in range(3) for gap in duels.gaps_of(seed, replicas))
-    assert len(gaps) > 150
-    assert 1 < gaps[len(gaps) // 2] <= 1.5 and gaps[99 * len(gaps) // 100] <= 2.5 and gaps[-1] <= 5
-
-
-@pytest.mark.long
-def test_churn(tmp_path: Path) -> None:
-    result = result_of(tmp_path, "churn", "--hours", "0.2", "--minutes", "0.1")
-    simulated, real = result["rows"]
-    assert (simulated["changes"], simulated["boosts"]) == (0, 2)
-    assert simulated["full_share"] < churn.SHARE_MAX
-    assert real["minutes"] == 0.1
-
-
-def test_what_is_wrong_with_masterships() -> None:
-    simulated = {"changes": 0, "full_share": 0.001}
-    real = {"changes": 2, "excused": 2}
-    assert churn.wrong([simulated, real]) == []
-    assert "without a stall" in churn.wrong([simulated, real | {"excused": 1}])[0]
-    assert "2 times" in churn.wrong([simulated | {"changes": 2}, real])[0]
-    assert "2.00% of the instances" in churn.wrong([simulated | {"full_share": 0.02}, real])[0]
 
 
 def test_the_gap_is_the_pause_that_ends_after_the_kill() -> None:

@@ -2,7 +2,7 @@
 
 import numpy as np
 import pytest
-from bench.load import build, writes
+from bench.load import build
 from bench.load.errors import LoadError
 from bench.load.generator import Load, Measured, joined
 from bench.load.measuring import steady
@@ -11,37 +11,8 @@ from bench.report import paper
 from bench.runs import floor, scale, snapshot
 from bench.systems.snapshots import ENDED, Snapshot, Snapshots
 
-PRINTED = """\
-====== SET ======
-  2000 requests completed in 0.10 seconds
-
-Latency by percentile distribution:
-0.000% <= 0.087 milliseconds (cumulative count 1)
-99.805% <= 5.791 milliseconds (cumulative count 1996)
-99.902% <= 7.095 milliseconds (cumulative count 1998)
-100.000% <= 11.215 milliseconds (cumulative count 2000)
-
-Cumulative distribution of latencies:
-0.005% <= 0.103 milliseconds (cumulative count 1)
-100.000% <= 12.103 milliseconds (cumulative count 2000)
-
-Summary:
-  throughput summary: 27662.52 requests per second
-  latency summary (msec):
-          avg       min       p50       p95       p99       max
-        0.549     0.080     0.359     2.807     4.399    11.215
-"""
-
 DURING_NS = 1_000_000
 FOR_EVER_NS = 1 << 62
-
-
-def test_figures_of_redis_benchmark() -> None:
-    assert writes.parse(PRINTED) == {
-        "rps": 27662.52, "mean_ms": 0.549, "p50_ms": 0.359, "p99_ms": 4.399, "p999_ms": 7.095
-    }  # fmt: skip
-    with pytest.raises(LoadError, match="printed no figures"):
-        writes.parse("nothing")
 
 
 def test_units_of_the_paper() -> None:

@@ -107,10 +107,6 @@ def test_each_row_has_a_ratio_and_no_absurd_number(rounds):
         assert re.fullmatch(r"[\d,]+ +(±\d{1,3}%)?", sweep_text.figure(one.row, "rps", ",.0f"))
 
 
-def test_a_wide_interval_is_given_by_its_ends():
-    assert [intervals.spread_text(1000, high) for high in (1100, 4000)] == ["±10%", "(250 to 4,000)"]
-
-
 def test_only_a_setting_that_is_nowhere_worse_replaces_the_default() -> None:
     rates = {1 << 20: (10, 100), 4096: (5, 900), 8192: (10, 150)}
     rows = [row(batch, [of[at]] * 3, clients=n) for batch, of in rates.items() for at, n in enumerate((1, 50))]

@@ -35,6 +35,6 @@ def test_the_oldest_dependencies(tmp_path):
     done = subprocess.run([python, "-m", "pytest", *TESTS], cwd=tree, env=clean(), capture_output=True, text=True)
     assert done.returncode == 0, done.stdout + done.stderr
 
-    for words in (["bench", "duels"], ["pytest", "bench/test_hotpath.py"]):
+    for words in (["bench", "table1"], ["pytest", "bench/test_hotpath.py"]):
         done = subprocess.run([python, "-m", *words], cwd=tree, env=clean(), capture_output=True, text=True)
         assert done.returncode and "has the quick build" in done.stderr, done
