@@ -5,7 +5,7 @@ from dataclasses import replace
 from enum import StrEnum
 from functools import partial
 from pathlib import Path
-from typing import Annotated
+from typing import Annotated, Any
 
 import typer
 
@@ -15,13 +15,14 @@ from fastpaxos_live.config.cell import ConfigError
 from fastpaxos_live.ops.profile.sampling import Sampler
 from fastpaxos_live.spec.cluster import CELLS_MAX
 
+from ..load.workload import Workload
 from ..report.results import OUT
 from ..runs import cost as cost_run
 from ..runs import hotpath as hotpath_run
 from ..runs import profile as profile_run
 from ..runs import stages as stages_run
 from ..runs.cost_core import OnMembers
-from ..runs.grid import BASE, Load, parse_row
+from ..runs.grid import BASE, Load, Setting, parse_row
 from ..runs.windows import Deployment
 from ..systems import builds
 from . import targets
@@ -96,15 +97,10 @@ def profile(
     with targets.refusing():
         show = partial(profile_run.show, earlier=read_earlier(against) if against else None)
     try:
-        setting, asked = parse_row(",".join(words) or "always")
-        if requests and (workload or command) and not re.search(r"\d ?x ?\d", ",".join(words).lower()):
-            asked = Load(requests.value_bytes, requests.shape)
-        elif requests and workload and not re.search(r"x ?\d+(:| of )", ",".join(words).lower()):
-            asked = replace(asked, value_bytes=requests.value_bytes)
-        limit = parse_size(batch_bytes) if batch_bytes else setting.batch_bytes
-        setting = replace(setting, batch_bytes=limit, fsync=fsync.lower() or setting.fsync)
-        setting = replace(setting, core=core.role) if core else setting
-        setting = setting if window is None else replace(setting, window=window)
+        setting, asked = _row(",".join(words), requests if workload or command else None, bool(workload))
+        changes: dict[str, Any] = {"batch_bytes": parse_size(batch_bytes) if batch_bytes else None, "window": window}
+        changes |= {"fsync": fsync.lower() or None, "core": core.value if core else None}
+        setting = replace(setting, **{name: value for name, value in changes.items() if value is not None})
         setting.check()
         asked = _with_load(asked, load_of(load, clients, depth, asked.shape))
         asked = asked if value_bytes is None else replace(asked, value_bytes=value_bytes)
@@ -119,6 +115,16 @@ def profile(
         fail("a running cell keeps its settings, and is not sampled: give only a load, or try `config set --trial`", 2)
     else:
         run(partial(profile_run.visit_cell, visit, asked, plan), show, as_json, out, ())
+
+
+def _row(text: str, requests: Workload | None, has_sizes: bool) -> tuple[Setting, Load]:
+    """Return the row of that name, with the shape and the sizes of the requests where it names none."""
+    setting, asked = parse_row(text or "always")
+    if requests and not re.search(r"\d ?x ?\d", text.lower()):
+        asked = Load(requests.value_bytes, requests.shape)
+    elif requests and has_sizes and not re.search(r"x ?\d+(:| of )", text.lower()):
+        asked = replace(asked, value_bytes=requests.value_bytes)
+    return setting, asked
 
 
 def _with_load(asked: Load, load: str) -> Load:

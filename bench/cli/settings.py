@@ -4,7 +4,7 @@ import re
 import shlex
 import shutil
 import sys
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from dataclasses import replace
 from enum import StrEnum
 from functools import partial
@@ -132,9 +132,7 @@ def sweep_(
     It starts its own cell. With an address or --config it measures a running one, whose settings return by themselves.
     """
     allowed, deployed = (allow_settings, allow_relaxed_fsync, allow_unconfined), Deployment(delay, proxy, witness)
-    visit = targets.visit_of(address, config, password_file, tls_dir, *allowed)
-    if visit and (core or sync or deployed != Deployment()):
-        fail("--core, --delay, --sync, --proxy and --witness are for the sweep's own cell, not for a running one", 2)
+    visit = _checked(targets.visit_of(address, config, password_file, tls_dir, *allowed), deployed, bool(core or sync))
     given = {"keys": keys, "zipf": zipf, "rate": rate, "threads": threads}
     asked = targets.workload_of(workload, command, reads, **given, overlap=overlap, clients=clients)
     load = _loads(load, clients, depth, asked)
@@ -146,27 +144,34 @@ def sweep_(
         [word.strip() for word in fsync.lower().split(",")] if fsync else () if visit else usual.fsync,
         parse_sizes(value_bytes) if value_bytes else usual.value_bytes,
         parse_shapes(load) if load else usual.shapes,
-        _cores(core, sweep.QUICK.cores if program else usual.cores),
-        twice,
+        _cores(core, sweep.QUICK.cores if program else usual.cores), twice,
         batch_requests=parse_integers(batch_requests) if batch_requests else (),
         io_threads=parse_integers(io_threads) if io_threads else (),
         ladders=0 if batch_bytes or batch_requests or io_threads else usual.ladders,
-        workload=asked,
-        program=program,
-    )
+        workload=asked, program=program,
+    )  # fmt: skip
     seconds = seconds or (_quick_seconds(replace(grid, fsync=grid.fsync or usual.fsync)) if quick else 0.5)
     count, limit_s = rounds or (QUICK_ROUNDS_MAX if quick else 6), sweep.QUICK_S if quick and not rounds else inf
     offers = None if program else sweep.Offers((), p99) if asked and asked.rate else _offers(rates, p99)
     options = _words(command, overlap, workload=workload or None, reads=reads, **given)
     measure = partial(_sweep, visit, grid, count, seconds, deployed, limit_s, offers, workload, options)
-    show = screen.show if quick and not explain else partial(sweep.show, explains=explain)
-    draw_pictures(run(measure, show, as_json, out, (), sync_ms=sync), out)
+    draw_pictures(run(measure, _shown(quick, explain), as_json, out, (), sync_ms=sync), out)
+
+
+def _checked(visit: Visit | None, deployed: Deployment, has_own_options: bool) -> Visit | None:
+    if visit and (has_own_options or deployed != Deployment()):
+        fail("--core, --delay, --sync, --proxy and --witness are for the sweep's own cell, not for a running one", 2)
+    return visit
 
 
 def _loads(load: str | None, clients: int | None, depth: int | None, asked: Workload | None) -> str:
     if load and re.search(r"x\d+:", load):
         fail(f"{load!r}: give the size of values apart, as in --load 50x16 --value-bytes 4KiB", 2)
     return load_of(load, clients, depth, asked.shape if asked else Shape(50, 1))
+
+
+def _shown(quick: bool, explain: bool) -> Callable[[dict[str, Any], Console], None]:
+    return screen.show if quick and not explain else partial(sweep.show, explains=explain)
 
 
 def _words(commands: Sequence[str] | None, overlap: bool | None = None, **options: str | float | None) -> list[str]:

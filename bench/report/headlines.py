@@ -17,7 +17,6 @@ PEERS = {
 }
 
 
-
 class Ratio(NamedTuple):
     """The cell's rate as a multiple of another one, and the lowest and highest such ratio of a round."""
 

@@ -46,7 +46,7 @@ def compare(cells: Mapping[str, Windows], like: Point, rounds: int, seconds: flo
             if done:
                 points[reads].runs.append(figures)
                 points[reads].histograms.append(measured)
-    rows = [point.row() | {"reads": reads} for reads, point in points.items()]
+    rows: list[dict[str, Any]] = [point.row() | {"reads": reads} for reads, point in points.items()]
     figure, of_rounds = _deciding(list(points.values()))
     first, second = (row["reading"]["p50_ms"] if figure == "reading" else row[figure] for row in rows)
     return {"rows": rows, "figure": figure, "ratio": asdict(intervals.ratio(of_rounds, 1, 0, 1).at(second / first))}

@@ -167,7 +167,7 @@ def highest(reader, text):
 
 @claim(
     r'(?:(Yes|No|Unknown): )?"(\S+)" (keeps|misses|may keep) '
-    r'(?:that aim|# requests/s with a p99 of 10 ms, at .*?): (.*)\.'
+    r"(?:that aim|# requests/s with a p99 of 10 ms, at .*?): (.*)\."
 )
 def aim(reader, word, policy, verb, rate, evidence):
     rows = [row for row in reader.table(rf"^The aim: {rate or ''}") if row["fsync"] == policy]

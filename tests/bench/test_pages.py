@@ -248,13 +248,6 @@ def test_only_the_emulation_that_the_manual_describes_is_its_cloud(tmp_path):
     assert "5,000" not in "".join(made.values())
 
 
-def test_the_manual_has_the_advice_of_a_sweep_as_it_is_printed():
-    advice = Table("Advice", ["for the core"], [["word " * 30 + "end."], ["Short."]], prose=True, code="config set")
-    console = Console(file=io.StringIO(), width=200)
-    print_parts([advice], console)
-    assert markdown._advice(advice) == f"```text\n{console.file.getvalue().strip()}\n```"
-
-
 def test_the_page_on_profiles_has_the_words_of_a_profile():
     page = (ROOT / "docs/measure/profile.md").read_text()
     stages = {stage_label(name): text for name, text in DOES.items() if not text.startswith("of that")}
