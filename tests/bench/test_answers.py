@@ -32,7 +32,7 @@ assert not fcntl.fcntl(file, fcntl.F_GETFL) & os.O_DIRECT
 NOTING_LOAD = """
 import pathlib, sys, redis
 client = redis.Redis(port=int(sys.argv[1]))
-witnesses = str(client.execute_command("FPL.MEMBER", "LIST")).count("witness")
+witnesses = client.execute_command("FPL.MEMBER", "LIST").replace(b" ", b"").count(b'"witness":true')
 pathlib.Path("seen").write_text(f"{client.info()['redis_mode']} {witnesses}")
 while True:
     client.incr("n")
