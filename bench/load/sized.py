@@ -3,7 +3,10 @@
 The texts are as in uses.py. In a key, `@` stands for the size. Each text leaves its values about as large as they were.
 """
 
+import re
 from collections.abc import Iterator
+
+from fastpaxos_live.spec.commands import COMMANDS, examples
 
 SIZES = ".small", ".huge"
 SMALL = 200  # members of a small collection, and the highest `{r}`
@@ -33,7 +36,7 @@ def fills() -> Iterator[tuple[str, int]]:
 _TEXTS = """
     APPEND s@ x | BITCOUNT s@ 0 9 | BITFIELD s@ INCRBY u8 800 1 | BITFIELD_RO s@ GET u8 {r} | BITPOS s@ 1
     BITPOS s@ 0 0 9 | GETBIT s@ {r} | SETBIT s@ 9{r} 1; SETBIT s@ 9{r} 0 | GETRANGE s@ 5 20 | SUBSTR s@ 5 20
-    SETRANGE s@ 50 {i} | STRLEN s@ | SETNX s@ v | SET s@ v NX | MSETNX s@ v | MSETEX 1 s@ v NX | DELIFEQ s@ v
+    SETRANGE s@ 50 {i} | SETNX s@ v | SET s@ v NX | MSETNX s@ v | MSETEX 1 s@ v NX | DELIFEQ s@ v
     DELEX s@ IFEQ v | SET s@ v IFEQ w | EXISTS s@ | TOUCH s@ | TYPE s@ | TTL s@ | PTTL s@ | EXPIRETIME s@
     PEXPIRETIME s@ | EXPIRE s@ 9999; PERSIST s@ | EXPIREAT s@ $s; PERSIST s@ | PEXPIRE h@ 9999999; PERSIST h@
     PEXPIREAT z@ $ms; PERSIST z@ | RENAME s@ S@; RENAME S@ s@ | RENAME s@ longer@; RENAME longer@ s@
@@ -42,7 +45,7 @@ _TEXTS = """
     FPL.MULTIOP IF PRESENT s@ THEN 2 INCR n | WATCH s@; MULTI; INCR n; EXEC
     MULTI; BITFIELD s@ INCRBY u8 800 1; EXPIRE s@ 9999; EXEC | MULTI; BITCOUNT s@ 0 9; GETBIT s@ 1; EXEC
     SETRANGE s@ 50 {i}; BITCOUNT s@ 0 9 | EVAL $bit 1 s@ 9{r} | EVALSHA $next 1 z@ n{i}
-    HDEL h@ m{r}; HSET h@ m{r} 1 | HEXISTS h@ m{r} | HGET h@ m{r} | HLEN h@ | HMGET h@ m{r} no | HSTRLEN h@ m{r}
+    HDEL h@ m{r}; HSET h@ m{r} 1 | HEXISTS h@ m{r} | HGET h@ m{r} | HMGET h@ m{r} no | HSTRLEN h@ m{r}
     HINCRBY h@ m{r} 1 | HINCRBYFLOAT h@ real 0.5 | HMSET h@ m{r} 1 | HSETNX h@ m{r} 1 | HRANDFIELD h@ 2 | HSCAN h@ 0
     HGETDEL h@ FIELDS 1 m{r}; HSETEX h@ EX 9999 FIELDS 1 m{r} 1 | HGETEX h@ EX 9999 FIELDS 1 m{r}
     HEXPIRE h@ 9999 FIELDS 1 m{r}; HPERSIST h@ FIELDS 1 m{r} | HEXPIREAT h@ $s FIELDS 1 m{r}
@@ -82,6 +85,16 @@ WHOLE = """
     BITOP COPY DECR DECRBY DEL DIGEST DUMP GET GETDEL GETEX GETSET HGETALL HKEYS HVALS INCRBY INCRBYFLOAT INCREX LCS
     MGET MSET PFMERGE PSETEX RESTORE SETEX SMEMBERS SORT SORT_RO SUNION SUNIONSTORE UNLINK ZUNION ZUNIONSTORE
 """.split()
+
+_KEYS = dict.fromkeys(("string", "bitmap", "generic"), "s@") | {
+    "hash": "h@", "list": "l@", "set": "t@", "sorted-set": "z@", "stream": "x@", "geo": "geo@", "hyperloglog": "p@",
+}  # fmt: skip
+for _text in examples(_KEYS):
+    _name = _text.split()[0]
+    if re.search(r"(?<!log )[VM]", COMMANDS[_name.lower()].complexity):  # it grows with the bytes or the members
+        WHOLE.append(_name)
+    else:
+        TEXTS.append(_text)
 
 MOVES_VALUE = "RENAME s@ longer@; RENAME longer@ s@"
 _MAY_COPY = "it counts by the string's length, since a snapshot needs a copy of that; so few share a log entry"

@@ -8,6 +8,8 @@ from collections.abc import Iterator
 from dataclasses import dataclass
 from hashlib import sha1
 
+from fastpaxos_live.spec.commands import examples
+
 VALUE = "v" * 100
 FUTURE_S = 4_000_000_000
 UNLOCK = "if redis.call('get', KEYS[1]) == ARGV[1] then return redis.call('del', KEYS[1]) end return 0"
@@ -71,20 +73,24 @@ FILLS: dict[str, dict[str, int]] = {
     "p2": {"PFADD p2 w{i}": 200},
 }
 
-# One use of each command, by how often it is repeated.
+_KEYS = dict.fromkeys(("string", "generic"), "s{i}") | {
+    "bitmap": "bits", "hash": "h", "list": "l", "set": "t", "sorted-set": "z", "stream": "x", "geo": "geo",
+    "hyperloglog": "p"}  # fmt: skip
+
+# One use of each command whose row has no example, by how often it is repeated.
 _COMMANDS = {
     4000: """
         APPEND s{i} more; BITCOUNT bits; BITFIELD bits INCRBY u8 {r} 1; BITFIELD_RO bits GET u8 {r}; BITPOS bits 1
         BITOP AND to bits bits; GETBIT bits {r}; SETBIT bits {r} 1; DECR n; DECRBY n 5; INCR n; INCRBY n 5
         INCRBYFLOAT n 0.37; INCREX n BYINT 1 EX 60; GET s{i}; GETDEL s{i}; GETEX s{i} EX 60; GETRANGE s{i} 5 20
         GETSET s{i} $value; SUBSTR s{i} 5 20; SET s{i} $value; SETEX s{i} 60 $value; PSETEX s{i} 60000 $value
-        SETNX n{i} $value; SETRANGE s{i} 5 more; STRLEN s{i}; MGET s1 s2 s3 s4 s5; MSET a{i} $value b{i} $value
+        SETNX n{i} $value; SETRANGE s{i} 5 more; MGET s1 s2 s3 s4 s5; MSET a{i} $value b{i} $value
         MSETEX 2 a{i} $value b{i} $value EX 60; MSETNX a{i} $value b{i} $value; DELEX s{i} IFEQ $value
         DELIFEQ s{i} $value; DIGEST s{i}; COPY s{i} n{i}; DEL s{i}; UNLINK s{i}; DUMP s{i}; RESTORE n{i} 0 $dump
         EXISTS s{i}; EXPIRE s{i} 60; EXPIREAT s{i} $s; PEXPIRE s{i} 60000; PEXPIREAT s{i} $ms; EXPIRETIME e{i}
         PEXPIRETIME e{i}; PERSIST e{i}; TTL e{i}; PTTL e{i}; MOVE s{i} 1; RENAME s{i} n{i}; RENAMENX s{i} n{i}
         OBJECT ENCODING h{i}; MEMORY USAGE h{i}; TOUCH s{i}; TYPE s{i}; DBSIZE; SCAN 0 MATCH s1*; SWAPDB 1 2
-        HDEL h{i} f2; HEXISTS h f9; HGET h f9; HGETALL h; HKEYS h; HVALS h; HLEN h; HMGET h f1 f9 f15; HSTRLEN h f9
+        HDEL h{i} f2; HEXISTS h f9; HGET h f9; HGETALL h; HKEYS h; HVALS h; HMGET h f1 f9 f15; HSTRLEN h f9
         HINCRBY h{i} f2 1; HINCRBYFLOAT h{i} f2 0.37; HMSET h{i} f2 a f6 b; HSET h{i} f2 a; HSETNX h{i} f6 a
         HRANDFIELD h; HSCAN h 0; HGETDEL h{i} FIELDS 1 f2; HGETEX h{i} EX 60 FIELDS 1 f2
         HSETEX h{i} EX 60 FIELDS 1 f2 a; HEXPIRE h{i} 60 FIELDS 1 f2; HEXPIREAT h{i} $s FIELDS 1 f2
@@ -156,6 +162,7 @@ def _each(table: str) -> Iterator[tuple[str, str]]:
 
 COMMANDS = [
     *(Use(name, text, count, count // 20) for count, table in _COMMANDS.items() for name, text in _each(table)),
+    *(Use(text.split()[0], text) for text in examples(_KEYS)),
     *(Use(name, text, 200, 1) for name, text in _each(_ALONE)),
     Use("RANDOMKEY", "RANDOMKEY", first="EXISTS s1"),
     Use("MULTI, EXEC", "MULTI; INCR n{r}; EXPIRE n{r} 60; EXEC", depth=50),

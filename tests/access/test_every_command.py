@@ -6,6 +6,7 @@ from itertools import islice
 import pytest
 from tests.access.guarded import OK, Connection, Guarded, words
 from tests.kit.costs import ON_ALL, ON_KEYS, ON_MANY
+from tests.kit.examples import for_core
 
 from fastpaxos_live.spec.commands import COMMANDS, Command
 from fastpaxos_live.spec.numbering import NUMBERS
@@ -74,7 +75,7 @@ def test_without_a_user_or_without_rights(core: str, where: str, login: str, cod
     cell, _ = prepared(core, "~*")
     before, client = state(cell), cell.connect(cell.place(where))
     client.ask(login)
-    assert [line for line in map(sample, GUARDED) if not is_refusal(client.ask(line), code)] == []
+    assert [line for line in for_core(core, map(sample, GUARDED)) if not is_refusal(client.ask(line), code)] == []
     assert state(cell) == before
 
 
@@ -82,7 +83,7 @@ def test_each_right_allows_only_its_own_command(core: str) -> None:
     cell, admin = prepared(core, "~* &*")
     client = cell.connect(cell.serving, "AUTH u pw")
     for command in GUARDED:
-        if COMMANDS[command.name.partition("|")[0]].core:
+        if COMMANDS[command.name.partition("|")[0]].core and for_core(core, [command.name]):
             admin.must(f"ACL SETUSER u +@all -{command.name}")
             assert is_refusal(client.ask(sample(command)), b"NOPERM"), command.name
             admin.must(f"ACL SETUSER u -@all +{command.name}")
@@ -112,7 +113,7 @@ def test_no_way_of_sending_a_command_reaches_a_foreign_key(core: str, where: str
     client = cell.connect(cell.place(where), "AUTH u pw")
     session = client.ask("FPL.SESSION OPEN").split()[1].decode()
     before = state(cell)
-    for line in on_keys():
+    for line in for_core(core, on_keys()):
         assert is_refusal(client.ask(line), b"NOPERM"), line
         assert b"no permissions to access the 'k' key" in client.ask(f"ACL DRYRUN u {line}"), line
         if line.startswith("WATCH"):
@@ -132,7 +133,7 @@ def test_no_way_of_sending_a_command_reaches_a_foreign_key(core: str, where: str
 def test_no_script_reaches_a_foreign_key(core: str) -> None:
     cell, _ = prepared(core, "+@all ~own")
     client = cell.connect(cell.place("follower"), "AUTH u pw")
-    lines = [line for line in on_keys() if not line.startswith("WATCH")]
+    lines = [line for line in for_core(core, on_keys()) if not line.startswith("WATCH")]
     client.send(*(f"EVAL return␣redis.pcall(unpack(ARGV)) 0 {line}" for line in lines))
     assert [line for line in lines if b"No permissions to access a key" not in client.reply()] == []
 

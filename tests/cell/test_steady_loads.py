@@ -12,6 +12,7 @@ from typing import NamedTuple
 
 import pytest
 import redis
+from tests.kit.examples import MAKING, ROWS
 
 from fastpaxos_live.cli.application import run
 from fastpaxos_live.spec.commands import COMMANDS
@@ -140,6 +141,7 @@ LOADS |= {
     for making, commands in ON_COLLECTIONS.items()
     for command in commands.split(" | ")
 }
+LOADS |= {row.name: on_collection(MAKING[row.group], row.example) for row in ROWS if "write" in row.flags.split()}
 
 
 class Load(Thread):

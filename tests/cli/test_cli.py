@@ -9,6 +9,8 @@ import pytest
 
 from fastpaxos_live import __version__
 from fastpaxos_live.cli.application import COMMANDS, run
+from fastpaxos_live.cli.choices import Core
+from fastpaxos_live.cli.serve import choose_core
 from fastpaxos_live.config.cell import load_config
 from fastpaxos_live.config.fsync import FsyncPolicy
 from fastpaxos_live.ops.local.cell import CONFIG, DRAFT, config_text, create_cell, lock_directory, open_cell
@@ -157,6 +159,15 @@ def test_serve_with_an_unknown_name(capsys: pytest.CaptureFixture[str], tmp_path
     path.write_text(CELL)
     assert "r1, r2, r3" in failed(capsys, 2, "serve", "--config", str(path), "--name", "sirius")
     assert "did you mean 'r1'?" in failed(capsys, 2, "serve", "--config", str(path), "--name", "r1x")
+
+
+@pytest.mark.parametrize(
+    ("spelling", "core"), [("cython", "cython"), ("compiled", "cython"), ("python", "python"), ("reference", "python")])
+def test_each_core_has_two_names(spelling: str, core: str, capsys: pytest.CaptureFixture[str], tmp_path: Path) -> None:
+    (tmp_path / "cell.toml").write_text(CELL)
+    assert choose_core(Core(spelling), load_config(tmp_path / "cell.toml")) == core
+    for command in ("up", "serve", "sim", "bench sweep", "bench profile"):
+        assert run([*command.split(), "--core", "rust"]) == 2 and repr(spelling) in capsys.readouterr().err
 
 
 def test_an_unknown_core_from_the_environment(

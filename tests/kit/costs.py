@@ -10,9 +10,11 @@ from itertools import pairwise
 from time import thread_time
 from typing import NamedTuple
 
+from tests.kit.examples import ON_STRINGS
 from tests.kit.hand import CLIENT, Cell
 
 from fastpaxos_live.codec.rdb import pack
+from fastpaxos_live.spec.commands import examples
 from fastpaxos_live.spec.limits import DATABASES_MAX, REQUEST_KEYS_MAX, VALUE_BYTES_MAX
 from fastpaxos_live.spec.operations import PARTS_MAX
 from fastpaxos_live.testing import request
@@ -29,7 +31,7 @@ ON_KEYS = [
     "MEMORY USAGE {k}", "MGET {k} {k}", "MOVE {k} 1", "MSET {k} v {n} v", "MSETNX {n} v {k} v", "OBJECT ENCODING {k}",
     "PERSIST {k}", "PEXPIRE {k} 1000000", "PEXPIREAT {k} 9000000000000", "PEXPIRETIME {k}", "PSETEX {k} 1000000 v",
     "PTTL {k}", "RENAME {k} {n}", "RENAMENX {k} {n}", "RESTORE {k} 0 {dump} REPLACE", "SET {k} v GET",
-    "SETBIT {k} {far} 1", "SETBIT {n} {far} 1", "SETEX {n} 1000 v", "SETNX {k} v", "SETRANGE {k} 1 x", "STRLEN {k}",
+    "SETBIT {k} {far} 1", "SETBIT {n} {far} 1", "SETEX {n} 1000 v", "SETNX {k} v", "SETRANGE {k} 1 x",
     "SUBSTR {k} 1 -1", "TOUCH {k}", "TTL {k}", "TYPE {k}", "UNLINK {k}", "DEL {k}; SETBIT {k} {far} 1",
     "FLUSHDB; SETBIT {k} {far} 1", "SETBIT {k} 1 1; FPL.VERSION {k}", "SWAPDB 0 1; GET {k}",
     "FPL.CURSOR", "FPL.STOPCHANGES",
@@ -39,6 +41,7 @@ ON_KEYS = [
     "MSETEX 2 {k} v {n} v EX 1000", "INCREX {k} EX 1000", "INCREX {n} BYFLOAT 1.5 UBOUND 1e30",
     "BITOP ONE {n} {k} {k}",
     "SETRANGE key:0 4095 xx; EXPIRE key:0 1000", "SET key:0 v; SETBIT key:0 131071 1; SETBIT key:0 1 1",
+    *examples(dict.fromkeys(ON_STRINGS, "{k}")),
 ]  # fmt: skip
 ON_ALL = ["DBSIZE", "FLUSHALL", "FPL.EPOCH", "KEYS *1*2*", "RANDOMKEY", "SCAN 0 COUNT 4096 MATCH *1*2*", "SWAPDB 0 1"]
 ON_MANY = ["DEL {k}", "EXISTS {k}", "MGET {k}", "MSET {k} v", "MSET {n} v", "MSETNX {n} v", "UNLINK {k}", "WATCH {k}"]
@@ -59,7 +62,7 @@ HASH, SET, LIST = "HSET {k} {m} {i}", "SADD {k} {m}", "RPUSH {k} {m}"
 ZSET, GEO, HLL, STREAM = "ZADD {k} {i}.1 {m}", "GEOADD {k} {at} {m}", "PFADD {k} {m}", "XADD {k} 1-{i} f {m}"
 ON_MEMBERS = {
     HASH: "DUMP {k} | HDEL {k} {m} | HEXISTS {k} {m} | HGET {k} {m} | HGETALL {k} | HINCRBY {k} {m} 1 | "
-    "HINCRBYFLOAT {k} {m} 0.1 | HKEYS {k} | HLEN {k} | HMGET {k} {m} x | HMSET {k} {m} v | "
+    "HINCRBYFLOAT {k} {m} 0.1 | HKEYS {k} | HMGET {k} {m} x | HMSET {k} {m} v | "
     "HRANDFIELD {k} 100 WITHVALUES | HSCAN {k} 0 MATCH *1*2* | HSET {k} {n} v | HSETNX {k} {n} v | "
     "HSTRLEN {k} {m} | HVALS {k} | COPY {k} {n}; HSET {n} {m} v | HEXPIRE {k} 9999 FIELDS 1 {m} | "
     "HPEXPIRE {k} 9999999 FIELDS 1 {m}; HPERSIST {k} FIELDS 1 {m} | HEXPIREAT {k} 4000000000 FIELDS 1 {m} | "
@@ -98,6 +101,8 @@ ON_MEMBERS = {
     "XREVRANGE {k} + - COUNT 9 | XSETID {k} 2-{i} | XTRIM {k} MINID 1-{i} | "
     "XGROUP SETID {k} g 0; XREADGROUP GROUP g d COUNT 100 STREAMS {k} >",
 }  # fmt: skip
+_ADDING = {"hash": HASH, "set": SET, "list": LIST, "sorted-set": ZSET, "geo": GEO, "hyperloglog": HLL, "stream": STREAM}
+ON_MEMBERS = {adding: " | ".join([ON_MEMBERS[adding], *examples({group: "{k}"})]) for group, adding in _ADDING.items()}
 ON_MANY_MEMBERS = {  # the arguments after the comma are repeated
     HASH: ["HDEL {k}, {m}", "HMGET {k}, {m}", "HSET {k}, {m} v"],
     SET: ["SADD {k}, {n}", "SMISMEMBER {k}, {m}", "SREM {k}, {m}"],

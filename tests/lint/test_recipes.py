@@ -1,4 +1,4 @@
-"""The recipes of CONTRIBUTING.md, each followed with a toy in a copy of the package, on the reference core."""
+"""The recipes of CONTRIBUTING.md, each followed with a toy in a copy of the tree."""
 
 import os
 import re
@@ -13,7 +13,7 @@ import pytest
 from tests.kit import ROOT
 
 RECIPES = (ROOT / "CONTRIBUTING.md").read_text()
-OPERATION, COMMAND, FUNCTION = map(textwrap.dedent, re.findall(r"```python\n(.*?) *```", RECIPES, re.S))
+OPERATION, COMMAND, FUNCTION = map(textwrap.dedent, re.findall(r"```[pc]ython\n(.*?) *```", RECIPES, re.S))
 
 
 class Toy(NamedTuple):
@@ -23,23 +23,40 @@ class Toy(NamedTuple):
     program: str
 
 
-TOYS = {
-    "A new command": Toy(
-        (
-            ("spec/levels.py", "LEVEL_MAX = 9", "LEVEL_MAX = 10"),
-            ("spec/operations.py", "OP_STRLEN = ", f"{OPERATION}OP_STRLEN = "),
-            ("spec/commands.py", 'GROUPS["string"] = [\n', f'GROUPS["string"] = [\n    {COMMAND}'),
-            ("reference/commands/strings.py", "def run_set(", f"{FUNCTION}\n\ndef run_set("),
-        ),
-        """
-from fastpaxos_live.spec.levels import LEVEL_MAX
-from tests.kit.hand import Cell
-cell = Cell("python", level_stored=LEVEL_MAX).start()
-master = cell.master()
-assert cell.ask(master, b"SET k abc") == b"+OK\\r\\n"
-assert cell.ask(master, b"STRLEN2 k") == b":5\\r\\n"
-""",
+# The recipe's own example, and the write and the command on a collection that it only mentions.
+OTHER_ROW = 'Command("{}", "key", DELETE, "0.9.0", "A toy.", {}, "O(1)", key_flags="RW access delete", example="{}"),\n'
+GETDEL2 = OTHER_ROW.format("getdel2", 'Core("keys", OP_GETDEL2)', "GETDEL2 {k}").replace("O(1)", "O(V)")
+HDEL2 = OTHER_ROW.format("hdel2", 'Core("words", OP_HDEL2, TYPE_HASH)', "HDEL2 {k} m1").replace('"key"', '"key field"')
+WRAPPER = "cdef void db_run_{}(DbCall *call) noexcept nogil:\n    db_run_{}(call)\n\n\n"
+BEFORE_RUN, BEFORE_HASH_RUN = "cdef void db_run_strlen(", "cdef void db_run_members_delete("
+NEW_COMMANDS = Toy(
+    (
+        ("spec/operations.py", "OP_GETRANGE = ", f"{OPERATION}OP_GETRANGE = "),
+        ("spec/operations.py", "OP_GETDEL = ", "OP_GETDEL2 = row(14, WRITES, GIVES_VALUE, level=9)\nOP_GETDEL = "),
+        ("spec/commands.py", 'GROUPS["string"] = [\n', f'GROUPS["string"] = [\n{COMMAND}{GETDEL2}'),
+        ("core/commands/strings.pyx", BEFORE_RUN, f"{FUNCTION}\n\n{WRAPPER.format('getdel2', 'getdel')}{BEFORE_RUN}"),
+        ("spec/types/hashes.py", "OP_HMGET = ", "OP_HDEL2 = row(108, WRITES, WORDS, level=9, words=1)\nOP_HMGET = "),
+        ("spec/types/hashes.py", "COMMANDS = [\n", f"COMMANDS = [\n{HDEL2}"),
+        ("core/commands/hashes_sets.pyx", BEFORE_HASH_RUN, WRAPPER.format("hdel2", "members_delete") + BEFORE_HASH_RUN),
     ),
+    """
+from tests.kit.hand import Cell
+for core, reply in ("cython", b":5"), ("python", b"-ERR only the compiled core has the 'strlen2' command"):
+    cell = Cell(core).start()
+    master = cell.master()
+    assert cell.ask(master, b"SET k abc") == b"+OK\\r\\n"
+    assert cell.ask(master, b"STRLEN2 k") == reply + b"\\r\\n"
+""",
+)
+# A test reads the table of commands if it imports that, or a module with requests for all commands.
+READS_THE_TABLE = re.compile(
+    r"spec\.(commands|numbering)\b|spec import .*\b(commands|operations)\b|\bdispatch\.COMMANDS\b"
+    r"|\b(kit\.costs|kit\.examples|resp_requests|test_every_command|lint\.tables) import|load import (uses|sized)"
+    r"|\b(connection_requests|redis_server\.comparison|proxy\.kinds|client\.plans|fuzz\.targets) import"
+)
+
+# These run on the reference core alone.
+TOYS = {
     "A new frame": Toy(
         (
             ("spec/formats.py", "STREAM_WINDOW = 19\n", 'STREAM_PING = 63\n"""number"""\nSTREAM_WINDOW = 19\n'),
@@ -99,28 +116,54 @@ assert Replica(replica_config(parse_config(text, Path("/c.toml")), "r1", seed=1)
 }
 
 
+def follow(name: str, toy: Toy, package: Path) -> None:
+    recipe = RECIPES.partition(f"### {name}\n")[2].partition("\n#")[0]
+    for file, old, new in toy.changes:
+        assert re.search(f"`{file}`|`{Path(file).parent}/", recipe), f"{name!r} does not name {file}"
+        text = (package / file).read_text()
+        assert text.count(old) == 1, (name, file, old)
+        (package / file).write_text(text.replace(old, new))
+
+
+def run(copy: Path, *words: str, **variables: str) -> None:
+    variables["PYTHONPATH"] = os.pathsep.join([str(copy / "src"), str(copy), str(ROOT)])
+    command = [sys.executable, *words]
+    done = subprocess.run(command, cwd=copy, capture_output=True, text=True, env=os.environ | variables)
+    assert done.returncode == 0, done.stdout[-20_000:] + done.stderr
+
+
 @pytest.mark.long
-def test_the_recipes_work(tmp_path: Path) -> None:
+def test_the_recipe_for_a_command_passes_all_tests_that_read_the_table(tmp_path: Path) -> None:
+    copy = tmp_path / "tree"
+    shutil.copytree(ROOT, copy, symlinks=True, ignore=lambda at, names: [*filter(is_made, names)] * (at == str(ROOT)))
+    follow("A new command", NEW_COMMANDS, copy / "src/fastpaxos_live")
+    building = {"FPL_QUICK": "1", "FPL_EXTENSIONS": "core", "FPL_CACHE": str(ROOT / "build/cache")}
+    run(copy, "setup.py", "--quiet", "build_ext", "--inplace", **building)
+    run(copy, "-c", NEW_COMMANDS.program)
+    run(copy, "-m", "tests.lint.tables")
+    run(copy, "-m", "pytest", "tests/releases/test_frozen_levels.py", FPL_REWRITE="1")
+    tests = sorted(copy.glob("tests/**/test_*.py"))
+    readers = [str(path) for path in tests if READS_THE_TABLE.search(path.read_text())]
+    assert len(readers) > 30
+    run(copy, "-m", "pytest", "-q", "-m", "not long and not timed", *readers)
+
+
+def is_made(name: str) -> bool:
+    return name.startswith(".") or name in ("build", "cell", "dist")
+
+
+@pytest.mark.long
+def test_the_other_recipes_work(tmp_path: Path) -> None:
     """All toys together: one build of the tables for all of them."""
     package = tmp_path / "src/fastpaxos_live"
     shutil.copytree(ROOT / "src/fastpaxos_live", package, ignore=shutil.ignore_patterns("*.so", "__pycache__"))
     shutil.copytree(ROOT / "tests/mutants", tmp_path / "tests/mutants")  # the build looks for them beside src/
     for name, toy in TOYS.items():
-        recipe = RECIPES.partition(f"### {name}\n")[2].partition("\n#")[0]
-        for file, old, new in toy.changes:
-            assert f"`{file}`" in recipe or f"`{Path(file).parent}/`" in recipe, f"{name!r} does not name {file}"
-            text = (package / file).read_text()
-            assert text.count(old) == 1, (name, file, old)
-            (package / file).write_text(text.replace(old, new))
+        follow(name, toy, package)
     generate = "from fastpaxos_live.generate import generate\ngenerate(mutants=False)\n"
-    steps = [generate, *(toy.program for toy in TOYS.values())]
-    path = os.pathsep.join([str(tmp_path / "src"), str(ROOT)])
-    done = subprocess.run(
-        [sys.executable, "-c", "\n".join(steps)], capture_output=True, text=True,
-        env={**os.environ, "PYTHONPATH": path})
-    assert done.returncode == 0, done.stderr
+    run(tmp_path, "-c", "\n".join([generate, *(toy.program for toy in TOYS.values())]))
 
 
 def test_each_recipe_has_a_toy() -> None:
     section = RECIPES.partition("## Recipes\n")[2].partition("\n## ")[0]
-    assert set(re.findall(r"^### (.+)$", section, re.M)) == set(TOYS)
+    assert re.findall(r"^### (.+)$", section, re.M) == ["A new command", *TOYS]

@@ -19,6 +19,7 @@ from zipfile import ZipFile
 import pytest
 from bench.systems import builds
 from tests.kit import ROOT
+from tests.packaging.test_without_reference import check_without_reference
 from tests.releases import test_rolling_upgrade as rolling
 
 from fastpaxos_live.config.layout import ADMIN_OFFSET, PEER_OFFSET
@@ -112,6 +113,10 @@ def test_what_a_registry_shows(built: Path) -> None:
     assert shown["Description-Content-Type"] == "text/markdown"
     assert "paxos" in shown["Keywords"] and "redis" in shown["Keywords"]
     assert "\n" not in shown["Summary"]
+
+
+def test_the_wheel_works_without_the_reference(package: Path, tmp_path: Path) -> None:
+    check_without_reference(package, tmp_path)
 
 
 def test_the_wheel_runs_a_cell(installed: Path, tmp_path: Path) -> None:

@@ -4,6 +4,7 @@ from random import Random
 
 from tests.redis_server.arguments import MAKERS, PLAIN_REALS
 
+from fastpaxos_live.reference.commands.dispatch import LACKED
 from fastpaxos_live.spec.commands import COMMANDS
 from fastpaxos_live.spec.types import GROUPS
 
@@ -19,11 +20,12 @@ OPTIONS = [
     b"BAD", b"bad\r\noption\n",
 ]
 # Commands that no Redis has, so there is nothing to compare.
-NOT_REDIS = {"delifeq", "sentinel", *(name for name in COMMANDS if name.startswith("fpl."))}
+NOT_REDIS = {name for name, row in COMMANDS.items() if not row.is_of_redis()}
 TRANSACTIONS = {"discard", "exec", "multi", "unwatch", "watch"}
 # All commands that read or write data, and the others that the core answers, whatever came before.
 STATEFUL = {"reset", *TRANSACTIONS, *(name for name in COMMANDS if name.endswith("subscribe"))}
 NAMES = [name.upper().encode() for name, row in COMMANDS.items() if row.core and name not in STATEFUL]
+NAMES = [name for name in NAMES if name not in LACKED]  # these go to both cores; test_examples.py has the others
 FLUSHES = [b"FLUSHALL", b"FLUSHDB"]
 OF_TYPES = {command.name for rows in GROUPS.values() for command in rows}  # types/ has their requests
 OF_TYPES |= {name for name, command in COMMANDS.items() if command.since >= "8"}  # and types/later_strings.py these

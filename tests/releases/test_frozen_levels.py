@@ -13,6 +13,7 @@ from typing import Any
 
 import pytest
 from tests.core.store.probes import KINDS, SEED, T
+from tests.kit.examples import MAKING, ROWS, for_core
 from tests.releases.recorded import RELEASED_LEVELS
 from xxhash import xxh64_hexdigest
 
@@ -110,6 +111,7 @@ CASES = [
     "XADD x 1 f v; XGROUP CREATE x g $ ENTRIESREAD 9; XGROUP CREATE x h 0; XGROUP SETID x h $ ENTRIESREAD 9",
     "HSETEX h XX FIELDS 1 a 1; HSETEX h NX FIELDS 1 a 2; HSETEX h NX FIELDS 1 b 3; HSETEX h XX FNX FIELDS 1 b 4",
 ]  # fmt: skip
+CASES += [f"{MAKING[row.group]}; {row.example}".format(k="k") for row in ROWS]
 
 
 def requests(case: str, **names: bytes) -> Iterator[bytes]:
@@ -186,6 +188,7 @@ def test_the_effects_of_a_level_stay(kind: str, level: int) -> None:
     effects = recorded(level)["effects"]
     if kind == "reference":  # too slow: it copies and hashes the whole value with each change
         effects = {case: digest for case, digest in effects.items() if "* SET" not in case and "* SMEM" not in case}
+    effects = {case: effects[case] for case in for_core(kind, effects)}
     assert {case: effect(at_level(kind, level), case) for case in effects} == effects, ADVICE
 
 

@@ -3,6 +3,7 @@
 from dataclasses import replace
 
 import pytest
+from tests.kit.examples import has_twin
 
 from fastpaxos_live.codec.frames import value_encode
 from fastpaxos_live.codec.ops import op_encode
@@ -82,7 +83,7 @@ def test_the_clients_send_each_write_on_collections() -> None:
         return core.opcode if core else 0
 
     sent = {opcode(form[0]) for forms in ALL_FORMS.values() for form in forms}
-    names = [row.name for module in MODULES.values() for row in module.COMMANDS]
+    names = [row.name for module in MODULES.values() for row in module.COMMANDS if has_twin(row.name)]
     unsent = [name for name in names if opcode(name) in operations.WRITES - sent]
     assert unsent == ["pfdebug"]
 

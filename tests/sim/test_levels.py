@@ -9,6 +9,7 @@ from tests.sim.test_faults import Aimed, calm_cell, wipe
 from fastpaxos_live.codec import ops
 from fastpaxos_live.codec.frames import Member, frame_encode, members_encode, value_encode
 from fastpaxos_live.disk.names import META, snapshot_name
+from fastpaxos_live.reference.commands.groups import LACKED
 from fastpaxos_live.sim.cell.disk import Disk
 from fastpaxos_live.sim.cell.node import Node
 from fastpaxos_live.sim.checks.excuses import Excuse
@@ -34,7 +35,8 @@ def batch(*some: bytes) -> bytes:
 
 
 def test_the_checks_know_each_operation_of_a_later_level() -> None:
-    assert operations.LEVELS == {opcode: OPCODE_LEVELS.get(opcode, 1) for opcode in operations.LEVELS}
+    simulated = {opcode: level for opcode, level in operations.LEVELS.items() if opcode not in LACKED}
+    assert simulated == {opcode: OPCODE_LEVELS.get(opcode, 1) for opcode in simulated}
 
 
 def test_a_value_has_the_level_of_its_highest_part() -> None:

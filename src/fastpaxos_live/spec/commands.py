@@ -99,7 +99,7 @@ GROUPS["string"] = [
         Core("setrange", OP_SETRANGE), "O(V)", key_flags="RW update"),
     Command(
         "strlen", "key", READ, "2.2.0", "Returns the length of a value.", Core("keys", OP_STRLEN), "O(1)",
-        key_flags="RO"),
+        key_flags="RO", example="STRLEN {k}"),
     Command(
         "substr", "key start end", "readonly", "1.0.0", "Returns a part of a value, as GETRANGE does.",
         Core("getrange", OP_GETRANGE), "O(R)", key_flags="RO access"),
@@ -685,6 +685,11 @@ COMMANDS = {
     command.name: _complete(command, group)
     for group, command in sorted(((g, c) for g, rows in GROUPS.items() for c in rows), key=lambda pair: pair[1].name)
 }
+
+
+def examples(keys: dict[str, str]) -> list[str]:
+    """Return the examples of the commands in these groups, each with the key that is given for its group."""
+    return [one.example.format(k=keys[one.group]) for one in COMMANDS.values() if one.example and one.group in keys]
 
 
 def twins_in(twins: str) -> list[list[Command]]:

@@ -9,9 +9,9 @@ compares with the level in force; an operation names its level in its row.
 """
 
 LEVEL_MAX = 9
-LEVEL_MIN = 8  # that of the release before
+LEVEL_MIN = LEVEL_MAX - 1  # that of the release before
 
-RELEASES = {level: f"0.{level}.0" for level in range(1, 10)}
+RELEASES = {level: f"0.{level}.0" for level in range(1, LEVEL_MAX + 1)}
 """The first release that supports each level."""
 
 # --- the rules that each level brought. Operations, such as those of clusters and FPL.FOLLOW, are in operations.py

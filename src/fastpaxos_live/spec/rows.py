@@ -51,17 +51,22 @@ class Command(NamedTuple):
     name: str
     syntax: str  # its arguments, as syntax.py reads them
     flags: str
-    since: str  # the version of Redis that brought it
+    since: str  # the version of Redis that brought it; if Redis lacks it, ours, which begins with 0
     summary: str
     core: Core | None = None
     complexity: str = ""  # of a command on data; docs/reference/commands.md explains the letters
     key_flags: str = ""  # how it uses its first keys; after a |, how it uses the others
     acl: str | None = None  # categories in addition to those of the flags; None: that of its group
     tips: str = ""
+    example: str = ""  # a request that succeeds, for tests and benchmarks; {k} is a key of the type of its group
     subcommands: tuple[Command, ...] = ()
     group: str = ""
     arity: int = 0  # how many arguments, the name included; a negative one is a minimum
     keys: tuple[int, int, int] = (0, 0, 0)  # first, last and step, counted from the name; last -1 is the last argument
+
+    def is_of_redis(self) -> bool:
+        """Return whether Redis has this command."""
+        return not self.since.startswith("0.") and self.name not in ("delifeq", "sentinel")
 
     def fits(self, count: int) -> bool:
         """Check the number of arguments, the name included."""

@@ -11,6 +11,7 @@ from tests.redis_server.resp_requests import INTEGERS, KEYS, OPTIONS, VALUES, mu
 from fastpaxos_live.codec import frames, ops
 from fastpaxos_live.codec.check import is_repeatable
 from fastpaxos_live.reference.commands import dispatch
+from fastpaxos_live.reference.commands.groups import LACKED
 from fastpaxos_live.reference.commands.request import READ, REPLY, WRITE
 from fastpaxos_live.spec import formats, operations
 from fastpaxos_live.testing import request
@@ -18,7 +19,8 @@ from fastpaxos_live.testing import request
 VALUE_BYTES_MAX = 4000  # some of VALUES are larger
 TIME_MS = 1_700_000_000_000
 
-NAMES = st.sampled_from([*dispatch.COMMANDS, b"nosuch", b"fpl.x"]).flatmap(
+TWINS = [name for name in dispatch.COMMANDS if name not in dispatch.LACKED]
+NAMES = st.sampled_from([*TWINS, b"nosuch", b"fpl.x"]).flatmap(
     lambda name: st.sampled_from([name, name.lower()])
 )
 ARGUMENTS = st.sampled_from(KEYS + VALUES + INTEGERS + OPTIONS) | st.binary(max_size=8)
@@ -205,7 +207,7 @@ def any_operation(opcode: int, flags: int, arg: int, items: list[tuple[bytes, by
 def any_of(opcodes: set[int]) -> st.SearchStrategy[bytes]:
     items = st.lists(st.tuples(st.binary(max_size=3), st.binary(max_size=3)), min_size=1, max_size=3)
     args = st.sampled_from([1, -1, 2**63 - 1, -(2**63)])
-    return st.builds(any_operation, st.sampled_from(sorted(opcodes)), st.integers(0, 255), args, items)
+    return st.builds(any_operation, st.sampled_from(sorted(opcodes - LACKED)), st.integers(0, 255), args, items)
 
 
 PARTS = any_of(operations.PARTS - operations.WORDS)  # test_words.py has the others
@@ -241,7 +243,7 @@ def test_an_extra_item_is_refused() -> None:
         return [probe.is_sound(value) for probe in probes]
 
     structured = operations.WORDS | {operations.OP_BITFIELD, operations.OP_BITFIELD_RO}  # "1" is no value for these
-    for opcode in operations.PARTS - operations.SEVERAL_ITEMS - structured:
+    for opcode in operations.PARTS - operations.SEVERAL_ITEMS - structured - LACKED:
         count = 0 if opcode in operations.NO_ITEMS else 1
         assert verdicts(opcode, count) == [True, True], opcode
         assert verdicts(opcode, count + 1) == [False, False], opcode
@@ -249,7 +251,7 @@ def test_an_extra_item_is_refused() -> None:
 
 def test_command_tables() -> None:
     reference, compiled = pair(7, VALUE_BYTES_MAX)
-    for name in dispatch.COMMANDS:
+    for name in TWINS:
         for count in range(7):
             data = request(name, *[b"5"] * count)
             assert compiled.encode(data) == reference.encode(data), data

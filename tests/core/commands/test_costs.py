@@ -69,7 +69,7 @@ def test_each_command_on_data_is_timed() -> None:
     stepwise = {"fpl.changes"}  # its search is spread over turns
     on_data.remove("fpl.follow")  # it moves a position, and touches no key
     on_data.remove("lolwut")  # Redis calls it a read
-    assert on_data - timed <= wrappers | stepwise, "add a request for each new command to tests/kit/costs.py"
+    assert on_data - timed <= wrappers | stepwise, "the row of a new command needs an example"
 
 
 @BOTH_IN_THE_LONG_RUN

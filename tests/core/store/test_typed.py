@@ -7,11 +7,12 @@ from typing import Any
 import pytest
 from tests.core.store.probes import KINDS, SEED, T, tidy
 from tests.core.store.test_snapshot import Chunk, load, rest, snapshot
+from tests.kit.examples import for_core
 
 from fastpaxos_live.codec.chunks import entries_of, entry_encode, piece_encode
 from fastpaxos_live.disk.snapshots import Members, living_in
 from fastpaxos_live.spec.collections import TYPE_HASH, TYPE_LIST, TYPE_SET, TYPE_ZSET
-from fastpaxos_live.spec.commands import COMMANDS
+from fastpaxos_live.spec.commands import COMMANDS, examples
 from fastpaxos_live.spec.errors import ERR_WRONGTYPE
 from fastpaxos_live.spec.formats import (
     ENTRIES_VERSION,
@@ -69,7 +70,7 @@ REFUSED = (
     "APPEND k v", "BITCOUNT k", "BITFIELD k SET u8 0 1", "BITFIELD k GET u8 0", "BITFIELD_RO k GET u8 0",
     "BITOP OR s k", "BITPOS k 1", "DECR k", "DECRBY k 1", "DELIFEQ k v", "GET k", "GETBIT k 0", "GETDEL k",
     "GETEX k EX 1", "GETEX k EX x", "GETRANGE k 0 1", "GETSET k v", "INCR k", "INCRBY k 1", "INCRBYFLOAT k 1",
-    "SET k v GET", "SETBIT k 0 1", "SETRANGE k 0 v", "STRLEN k", "SUBSTR k 0 1",
+    "SET k v GET", "SETBIT k 0 1", "SETRANGE k 0 v", "SUBSTR k 0 1",
     "BITOP ONE s k", "DIGEST k", "INCREX k", "INCREX k BYFLOAT 1", "SET k v IFNE v",
 )  # fmt: skip
 UNCHANGED = {
@@ -79,11 +80,21 @@ UNCHANGED = {
     "FPL.MULTIOP IF VALUE k != v IF PRESENT k": b"*2\r\n*2\r\n:0\r\n:1\r\n*0\r\n",
 }  # fmt: skip
 REPLACING = "MSET k v", "PSETEX k 9 v", "SET k v", "SET k v XX KEEPTTL", "SETEX k 9 v", "BITOP OR k s"
+EXAMPLES = examples({"string": "k", "bitmap": "k"})
 
 
 def test_each_command_on_strings_has_a_case_with_a_collection() -> None:
     wanted = {name.upper() for name, command in COMMANDS.items() if command.group in ("string", "bitmap")}
-    assert len(wanted) > 20 and wanted <= {line.split()[0] for line in (*REFUSED, *UNCHANGED, *REPLACING)}
+    assert len(wanted) > 20 and wanted <= {line.split()[0] for line in (*REFUSED, *UNCHANGED, *REPLACING, *EXAMPLES)}
+
+
+@CORES
+@pytest.mark.parametrize("count", [2, 130])
+def test_an_example_on_strings_refuses_a_collection_or_takes_it_for_no_value(core: str, count: int) -> None:
+    for line in for_core(core, EXAMPLES):
+        probe = new(core)
+        fill(probe, "hash", "k", count)
+        assert ask(probe, line) in (ERR_WRONGTYPE, ask(new(core), line)) and is_consistent(probe), line
 
 
 @CORES

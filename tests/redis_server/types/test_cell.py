@@ -6,6 +6,7 @@ from itertools import islice
 from random import Random
 
 import pytest
+from tests.kit.examples import has_twin
 from tests.kit.feed import Watched
 from tests.redis_server.served import Served
 from tests.redis_server.test_events import notified
@@ -84,6 +85,6 @@ def test_the_events_are_those_of_redis(redis: Redis, port: int, core: str, count
 
 def test_each_command_has_requests() -> None:
     sent = {command_of(args) for name in NAMES for args in some(name, "all", 700)}
-    rows = [COMMANDS[row.name] for group in GROUPS.values() for row in group]
+    rows = [COMMANDS[row.name] for group in GROUPS.values() for row in group if has_twin(row.name)]
     missing = [one.name for row in rows for one in row.subcommands or [row] if one not in sent]
     assert [name for name in missing if not name.endswith("|help")] == []

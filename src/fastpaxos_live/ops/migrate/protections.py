@@ -21,9 +21,6 @@ TEXTS = {
 }
 """By the name in JSON."""
 
-# A server lacks these although nobody has turned them off.
-_NOT_OF_REDIS = re.compile(r"fpl\..*|sentinel|delifeq")
-
 
 def release_of(version: str) -> list[int]:
     """Return the major and the minor number: a patch release brings no commands."""
@@ -38,7 +35,7 @@ def disabled_at(server: redis.Redis, version: str) -> list[str]:
     names = [
         name
         for name, command in COMMANDS.items()
-        if release_of(command.since) <= release_of(version) and not _NOT_OF_REDIS.fullmatch(name)
+        if release_of(command.since) <= release_of(version) and command.is_of_redis()
     ]
     try:
         rows = server.execute_command("COMMAND", "INFO", *names)

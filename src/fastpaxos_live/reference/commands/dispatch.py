@@ -7,18 +7,24 @@ from ...codec.reply import unknown
 from ...spec import commands
 from ...spec.absent import lacked_by
 from ...spec.limits import VALUE_BYTES_MAX
-from .groups import function
+from . import groups
 from .request import ALIEN, CALL, READ, REPLY, WATCH, WRITE, Command, Encoded, Refused, Request, encode_call, may_call
 
 ABSENT = frozenset(" ".join(commands.HINTS).encode().split())  # Python answers these, and logs a hint
 
 
+def _refuse(request: Request) -> Encoded:
+    raise Refused(b"only the compiled core has the '%b' command" % request.args[0].lower())
+
+
 def _command(command: commands.Command) -> Command:
     arity, core = command.dispatched()
-    return Command(arity, function("encode", core.encoder), core.opcode, core.flags, core.arg, command.keys[:2])
+    encoder = core.opcode not in groups.LACKED and groups.function("encode", core.encoder) or _refuse
+    return Command(arity, encoder, core.opcode, core.flags, core.arg, command.keys[:2])
 
 
 COMMANDS = {name.upper().encode(): _command(command) for name, command in commands.COMMANDS.items()}
+LACKED = {name for name, row in COMMANDS.items() if row.encode is _refuse}
 _OWN = Command(-1, encode_call)  # any other command that begins with FPL.
 
 

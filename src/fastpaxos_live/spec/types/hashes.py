@@ -127,7 +127,7 @@ COMMANDS = [
         Core("words", OP_MEMBERS_ALL, TYPE_HASH, SHOWS_MEMBERS), "O(M)", key_flags="RO access", tips=UNORDERED),
     Command(
         "hlen", "key", READ, "2.0.0", "Counts the fields of a hash.", Core("words", OP_MEMBERS_COUNT, TYPE_HASH),
-        "O(1)", key_flags="RO"),
+        "O(1)", key_flags="RO", example="HLEN {k}"),
     Command(
         "hmget", "key field...", READ, "2.0.0", "Returns the values of several fields.", Core("words", OP_HMGET),
         "O(A log M)", key_flags="RO access"),
