@@ -57,6 +57,7 @@ class Beside(StrEnum):
     floor = "floor"
     etcd = "etcd"
     embedded = "embedded log"
+    sqlite = "sqlite"
     pysyncobj = "pysyncobj"
     zookeeper = "zookeeper"
 

@@ -256,6 +256,7 @@ def systems(
         "etcd": of(newest_etcd, etcd.missing(newest_etcd), etcd.members, delay_ms=delay_ms),
         "redis": of(redis, no_redis, redis_and_wait, delay_ms=delay_ms),
         libraries.EMBEDDED: System(near("the embedded log", lambda: ""), libraries.embedded),
+        libraries.SQLITE: System(near("SQLite", libraries.sqlite_missing), libraries.sqlite),
         "pysyncobj": System(
             near("PySyncObj", libraries.pysyncobj_missing), libraries.pysyncobj, libraries.pysyncobj_version()
         ),
@@ -444,7 +445,8 @@ def row(workload: Workload, found: dict[str, list[dict[str, float]]]) -> dict[st
     }
 
 
-_LIBRARIES = libraries.EMBEDDED, "pysyncobj"  # if both run, they are compared with each other
+# If both of a pair run, they are compared with each other.
+_LIBRARIES = (libraries.EMBEDDED, "pysyncobj"), (libraries.SQLITE, libraries.SQLITE_EACH)
 
 
 def tables(result: dict[str, Any]) -> Parts:
@@ -465,8 +467,8 @@ def tables(result: dict[str, Any]) -> Parts:
     def to_other(name: str, line: results.Row) -> str:
         return _ratio_text(line["ratios"][name], *line["ranges"][name]) if name in line["ranges"] else ""
 
-    def of_libraries(line: results.Row) -> str:
-        ours, theirs = (line["results"].get(name) for name in _LIBRARIES)
+    def of_libraries(pair: tuple[str, str], line: results.Row) -> str:
+        ours, theirs = (line["results"].get(name) for name in pair)
         if not (ours and theirs):
             return ""
         each = [one / other for one, other in zip(ours["rps_of_rounds"], theirs["rps_of_rounds"], strict=True)]
@@ -477,11 +479,11 @@ def tables(result: dict[str, Any]) -> Parts:
 
     title = f"requests/s, {rounds_text(settings)}"
     if others:
-        pair = _LIBRARIES if titles.keys() >= {*_LIBRARIES} else ()
+        pairs = [pair for pair in _LIBRARIES if titles.keys() >= {*pair}]
         ratios: dict[str, Callable[[Any], str]] = {
-            f"cell /\n{titles[name]}": partial(to_other, name) for name in others if name not in pair}
-        if pair:
-            ratios[" /\n".join(titles[name] for name in pair)] = of_libraries
+            f"cell /\n{titles[name]}": partial(to_other, name) for name in others if name not in sum(pairs, ())}
+        for pair in pairs:
+            ratios[" /\n".join(titles[name] for name in pair)] = partial(of_libraries, pair)
         yield table(title, "rps", [OURS, *others], "others", ratios)
     if LEASED in titles:
         yield table(title, "rps", [OURS, LEASED], "leased", {"default / leases": partial(to_other, LEASED)})

@@ -1,4 +1,4 @@
-"""The embedded log and PySyncObj: three processes each. The leader's process generates the load."""
+"""The embedded log, SQLite on it, and PySyncObj: three processes each. The leader's process generates the load."""
 
 import json
 import select
@@ -18,6 +18,7 @@ from ..load.redis_benchmark import LIMIT_S, TIMEOUT_FACTOR
 from .contestants import REPLICAS, Peer, Workload
 
 EMBEDDED = "embedded log"
+SQLITE, SQLITE_EACH = "sqlite", "sqlite, row by row"
 VALUE_BYTES_MAX = 4096  # they have no fewer keys for larger values
 CALLERS = "callers in the leader's process, no sockets"
 
@@ -40,6 +41,25 @@ def embedded(directory: Path) -> Iterator[list[Peer]]:
     """Run three members of an embedded log."""
     with _nodes(EMBEDDED, "embedded_node", directory) as measure:
         yield [Peer(EMBEDDED, measure, "on the disks of 2 of 3", "", CALLERS, value_bytes_max=VALUE_BYTES_MAX)]
+
+
+def sqlite_missing() -> str:
+    """Return why the example can't run; "" if it can."""
+    return "" if places.CHECKOUT else "the example with SQLite is only in a checkout"
+
+
+@contextmanager
+def sqlite(directory: Path) -> Iterator[list[Peer]]:
+    """Run three members of the example, and three that commit once for each row."""
+    with (
+        _nodes(SQLITE, "sqlite_node", directory) as batched,
+        _nodes(SQLITE_EACH, "sqlite_node", directory.with_suffix(".each"), "each") as each,
+    ):
+        means = "in the logs of 2 of 3, and synced in the master's database"
+        yield [
+            Peer(name, measure, means, "", CALLERS, value_bytes_max=VALUE_BYTES_MAX)
+            for name, measure in ((SQLITE, batched), (SQLITE_EACH, each))
+        ]
 
 
 @contextmanager
@@ -67,7 +87,7 @@ def pysyncobj(directory: Path) -> Iterator[list[Peer]]:
 
 
 @contextmanager
-def _nodes(name: str, module: str, directory: Path) -> Iterator[Callable[..., dict[str, float]]]:
+def _nodes(name: str, module: str, directory: Path, *more: str) -> Iterator[Callable[..., dict[str, float]]]:
     # Yields a function that measures a load at the leader.
     directory.mkdir()
     addresses = [f"{HOST}:{port}" for port in free_ports(REPLICAS)]
@@ -75,7 +95,7 @@ def _nodes(name: str, module: str, directory: Path) -> Iterator[Callable[..., di
         started = []
         for i, own in enumerate(addresses):
             others = ",".join(address for address in addresses if address != own)
-            started.append(stack.enter_context(_node(module, own, others, directory / f"n{i}")))
+            started.append(stack.enter_context(_node(module, own, others, directory / f"n{i}", *more)))
 
         def leader() -> int:
             return next((i for i, node in enumerate(started, 1) if _ask(name, node, {}, LIMIT_S)["leader"]), 0)
@@ -83,9 +103,9 @@ def _nodes(name: str, module: str, directory: Path) -> Iterator[Callable[..., di
         def led() -> int:
             return wait_until(leader, f"a leader of {name}")
 
-        def measure(workload: Workload, seconds: float, **more: bool) -> dict[str, float]:
+        def measure(workload: Workload, seconds: float, **options: bool) -> dict[str, float]:
             callers = workload.shape.clients * workload.shape.depth
-            question = {"callers": callers, "value_bytes": workload.value_bytes, "seconds": seconds, **more}
+            question = {"callers": callers, "value_bytes": workload.value_bytes, "seconds": seconds, **options}
             return steady(name, led, lambda i: _ask(name, started[i - 1], question, LIMIT_S + TIMEOUT_FACTOR * seconds))
 
         led()
@@ -93,8 +113,8 @@ def _nodes(name: str, module: str, directory: Path) -> Iterator[Callable[..., di
 
 
 @contextmanager
-def _node(module: str, own: str, others: str, data: Path) -> Iterator[subprocess.Popen[str]]:
-    command = [*places.module_command(f"systems.{module}"), own, others, f"{data}.data"]
+def _node(module: str, own: str, others: str, data: Path, *more: str) -> Iterator[subprocess.Popen[str]]:
+    command = [*places.module_command(f"systems.{module}"), own, others, f"{data}.data", *more]
     with Path(f"{data}.log").open("wb") as log:
         started = subprocess.Popen(
             command,

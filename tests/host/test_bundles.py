@@ -10,7 +10,7 @@ from tests.kit.logs import Logs
 from fastpaxos_live.codec.frames import value_header
 from fastpaxos_live.disk.progress import BUNDLE
 from fastpaxos_live.embed import Ended, Fenced, Skipped
-from fastpaxos_live.embed._values import BUNDLE_BYTES_MAX, BUNDLE_VALUES_MAX
+from fastpaxos_live.embed._values import BUNDLE_BYTES_MAX, BUNDLE_VALUES_MAX, VALUE_COST
 from fastpaxos_live.embed.messages import HEAD
 from fastpaxos_live.spec.formats import ACCEPT, ACK, CONFIRMED, HEARTBEAT, OPERATIONS, STREAM_DATA
 from fastpaxos_live.spec.levels import LEVEL_BUNDLES, LEVEL_MAX
@@ -137,22 +137,26 @@ def test_a_snapshot_within_an_entry_brings_the_values_after_it(core, own):
     assert after[0].result(0) == 4 and isinstance(after[1].exception(0), Fenced)
 
 
-def test_a_slow_program_keeps_its_master_and_takes_no_more_than_it_applies(core):
+def test_a_slow_program_keeps_its_master_and_takes_no_more_than_it_applies(core, monkeypatch):
+    monkeypatch.setattr("fastpaxos_live.embed.program.BACKLOG_BYTES_MAX", 100 * VALUE_COST)
     cell, master, slow, _ = led(core)
     for me in master, slow:
-        cell.programs[me].session.slice_ns = 0  # one value in each turn
+        cell.programs[me].slice_ns = 0  # one value in each turn
     reigns, most = {me: cell.reign(me) for me in cell.ids}, 0
     for number in range(3000):
         cell.submit(number % 2 + 1, b"%d" % number)
     cell.until(lambda: len(cell.seen[master]) == 3000)
-    cell.programs[master].session.slice_ns = 1 << 60
+    cell.programs[master].slice_ns = 1 << 60
+    cell.until(lambda: len(cell.seen[slow]) == 3000)
+    before = cell.programs[slow].backlog.applied
     for number in range(2000):
         cell.submit(master, b"more %d" % number), cell.submit(master, b"again %d" % number)
         cell.step()
-        most = max(most, cell.replicas[slow].chosen() - cell.programs[slow].session.delivery.progress.instance)
+        if cell.programs[slow].backlog.applied > before:
+            most = max(most, cell.programs[slow].session.delivery.head - cell.programs[slow].backlog.applied)
     agree(cell, 7000)
     assert reigns == {me: cell.reign(me) for me in cell.ids}
-    assert most < 1000 < cell.replicas[master].chosen()
+    assert 90 < most / 2 < 1000 < cell.replicas[master].chosen()  # two values in each entry
 
 
 @pytest.mark.parametrize("replicas", [1, 3, 5])
@@ -244,7 +248,7 @@ def test_a_bundle_that_no_member_writes_harms_nobody(core):
 
 def test_the_end_of_a_session_ends_all_its_futures(core):
     cell, master, me, _ = led(core)
-    cell.programs[me].session.slice_ns = 0
+    cell.programs[me].slice_ns = 0
     results = [cell.submit(me, b"%d" % number) for number in range(5)]
     cell.until(results[0].done)
     cell.lose = {ACK}
@@ -261,7 +265,9 @@ class Chaos:
 
     def __init__(self, core, seed):
         self.random = Random(seed)
-        self.cell = Logs(core, self.random.choice((3, 3, 5)), boost_us=1_500_000).start()
+        self.cell = Logs(core, self.random.choice((3, 3, 5)), boost_us=1_500_000)
+        self.cell.options["is_batched"] = seed % 3 == 2
+        self.cell.start()
         self.names = count()
         self.numbers = {}  # of each value that any program has got
         self.reached = 0  # the highest of them
@@ -273,12 +279,12 @@ class Chaos:
             if program not in self.watched:
                 self.watched.append(program)
                 program.on_value = lambda number, value, program=program: self.applied(program, number, value)
-                program.session.slice_ns = self.random.choice((0, 1 << 60))
+                program.slice_ns = self.random.choice((0, 1 << 60))
 
     def applied(self, program, number, value):
         assert self.numbers.setdefault(value, number) == number
         self.reached = max(self.reached, number)
-        if self.random.random() < 0.05:
+        if self.random.random() < 0.05 and number == program.backlog.moment().number:  # not within a batch
             self.taken.append(program.snapshot())
 
     def request(self, me):

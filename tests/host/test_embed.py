@@ -155,7 +155,7 @@ def test_a_signal_handler_may_stop_it_at_any_time(tmp_path: Path) -> None:
     log = make(tmp_path / "data", lambda *_: None)
     with running(log):
         assert log.submit(b"first").result(WAIT_S) > 0
-        with log._lock:
+        with log._member._lock:
             log.stop()
 
 
@@ -178,7 +178,7 @@ def test_a_log_keeps_its_level_until_the_program_finishes_the_upgrade(tmp_path: 
         return json.loads((tmp_path / "meta.json").read_text())["format"]
 
     with monkeypatch.context() as older:
-        older.setattr("fastpaxos_live.embed.log.Host", partial(Host, level_max=LEVEL_MIN))
+        older.setattr("fastpaxos_live.embed.member.Host", partial(Host, level_max=LEVEL_MIN))
         assert format_after(new=True) == format_of(LEVEL_MIN)
     newest = format_of(LEVEL_MAX)
     assert [format_after(), format_after(finish_upgrade=True), format_after()] == [format_of(LEVEL_MIN), newest, newest]

@@ -26,7 +26,7 @@ SEGMENT = 1 << 16
 
 @pytest.fixture
 def start(tmp_path, monkeypatch):
-    monkeypatch.setattr(embed.log, "SEGMENT_BYTES", SEGMENT)
+    monkeypatch.setattr(embed.member, "SEGMENT_BYTES", SEGMENT)
     programs = []
 
     def make(members, name, new=False):
@@ -186,7 +186,7 @@ def test_values_wait_while_the_files_cannot_be_checked(start, monkeypatch, caplo
     def refuse(_):
         raise OSError(errno.ENOMEM, "Cannot allocate memory")
 
-    monkeypatch.setattr(embed.log, "LIMITS", replace(embed.log.LIMITS, files_check_s=0.02))
+    monkeypatch.setattr(embed.member, "LIMITS", replace(embed.member.LIMITS, files_check_s=0.02))
     program = start(addresses("a"), "a", new=True)
     program.submit("first")
     with monkeypatch.context() as short:
@@ -201,7 +201,7 @@ def test_values_wait_while_the_files_cannot_be_checked(start, monkeypatch, caplo
 
 @pytest.mark.parametrize("core", ["cython", "python"])
 def test_each_member_records_a_peer_that_is_absent(tmp_path, monkeypatch, core):
-    monkeypatch.setattr(embed.log, "LIMITS", replace(embed.log.LIMITS, absent_s=0.1, notes_s=0.1))
+    monkeypatch.setattr(embed.member, "LIMITS", replace(embed.member.LIMITS, absent_s=0.1, notes_s=0.1))
     members = addresses(*"abc")
     programs = [Program(members, name, tmp_path, core, True) for name in members]
 

@@ -70,7 +70,7 @@ def addresses():
 
 @pytest.fixture
 def member(tmp_path, addresses, monkeypatch):
-    monkeypatch.setattr(embed.log, "SEGMENT_BYTES", 1 << 16)
+    monkeypatch.setattr(embed.member, "SEGMENT_BYTES", 1 << 16)
     programs = []
 
     def make(name, among="abc", **options):

@@ -6,6 +6,7 @@ import shutil
 import sys
 import time
 from concurrent.futures import FIRST_EXCEPTION, Future, ThreadPoolExecutor, as_completed, wait
+from dataclasses import replace
 
 import pytest
 import structlog
@@ -66,7 +67,7 @@ def test_a_service_learns_of_masters_and_reads_what_others_have_written(start, c
     for name, log in logs.items():
         assert isinstance(log.execute(b"late", epoch=first.epoch).exception(WAIT_S), Fenced)
         assert log.execute(b"in time", epoch=second.epoch).result(WAIT_S) > 30
-        assert heard[name][-1] == log.status() == second._replace(is_master=name == second.master)
+        assert heard[name][-1] == log.status() == replace(second, is_master=name == second.master)
         assert f"{name}: master elected master='{second.master}' epoch={second.epoch}" in caplog.messages
     assert structlog.is_configured() == was_configured and "--new" not in caplog.text
 

@@ -21,7 +21,8 @@ from fastpaxos_live.disk.datadir import DataDir, DataDirError
 from fastpaxos_live.disk.segments import file_name
 from fastpaxos_live.disk.snapshots import SnapshotWriter, snapshot_name
 from fastpaxos_live.embed import Log, Snapshot
-from fastpaxos_live.embed import log as log_module
+from fastpaxos_live.embed import member as member_module
+from fastpaxos_live.embed.program import Call
 from fastpaxos_live.host.exits import Fatal
 from fastpaxos_live.server.files import OsFile
 from fastpaxos_live.testing import HOST, free_ports, wait_until
@@ -33,7 +34,7 @@ FILLER = ["x" * 2000] * 100  # more than a file of the log, and twice that is mo
 
 @pytest.fixture(autouse=True)
 def short_files(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(log_module, "SEGMENT_BYTES", 1 << 16)
+    monkeypatch.setattr(member_module, "SEGMENT_BYTES", 1 << 16)
 
 
 @pytest.fixture(params=["cython", "python"])
@@ -223,7 +224,9 @@ def test_a_snapshot_while_a_damaged_log_is_learned_again(tmp_path: Path, core: s
     a = Program(members, "a", tmp_path, core)
     found: list[Snapshot] = []
     with a.running():
-        wait_until(lambda: a.log._wake(lambda: found.append(a.log.snapshot())) or found, "a call in its thread")
+        wait_until(lambda: a.got, "the replay")
+        a.log._program.add(Call(lambda: found.append(a.log.snapshot())))
+        wait_until(lambda: found, "a call in its thread")
         assert a.got and len(a.got) < 20
         assert found[0].instance == a.last < last
 
@@ -241,9 +244,9 @@ def test_few_snapshots_wait_for_the_disk(tmp_path: Path, core: str) -> None:
     def apply(instance: int, value: bytes) -> None:
         program.state.append(value.decode())
         taken.append(program.log.snapshot().taken(json.dumps(program.state).encode()))
-        waiting.append(len(program.log._reports._reports))
+        waiting.append(len(program.log._member._reports._reports))
 
-    program.log._session.delivery._on_value = apply
+    program.log._program.callbacks = program.log._program.callbacks._replace(on_value=apply)
     with program.running():
         wait_until(lambda: len(taken) == 50, "the replay")
         assert [each.result(WAIT_S) for each in taken] == [None] * 50
@@ -267,7 +270,7 @@ def test_a_log_without_room_keeps_only_the_newest_snapshot(tmp_path: Path, core:
     with Program(addresses("a"), "a", tmp_path, core, new=True).running() as program:
         program.snapshot()
         log = program.log
-        log._wake(lambda: log._saver.on_disk_full(True))
+        log._member._wake(lambda: log._member._saver.on_disk_full(True))
         for _ in range(2):
             program.submit(*FILLER)
             newest = [snapshot_name(program.snapshot())]
@@ -364,8 +367,8 @@ def test_a_forked_process_holds_neither_directory_nor_address_nor_peers(tmp_path
             snapshot.taken(data).result(WAIT_S)
         wait_until(lambda: not any((each.folder / file_name(0)).exists() for each in (a, b)), "the first files to go")
         c = Program(members, "c", tmp_path, "cython")
-        fail = c.log._end
-        c.log._end = lambda error: (running.enter_context(forked()), fail(error))  # its first life is about to end
+        fail = c.log._member._end
+        c.log._member._end = lambda error: (running.enter_context(forked()), fail(error))  # its first life ends
         with c.running():
             c.submit("after the snapshot")
             assert len(c.loaded) == 1

@@ -2,6 +2,7 @@
 
 import pickle
 from collections.abc import Callable
+from io import BytesIO
 from typing import Any
 
 from tests.kit.hand import CELL_ID, Cell
@@ -9,6 +10,8 @@ from tests.kit.hand import CELL_ID, Cell
 from fastpaxos_live.cores import load_core
 from fastpaxos_live.disk.progress import Moment
 from fastpaxos_live.embed.driven import Driven
+from fastpaxos_live.embed.program import FOREVER, Callbacks
+from fastpaxos_live.embed.program import Program as Backlog
 from fastpaxos_live.embed.session import Reign, Session
 
 Seen = list[tuple[int, bytes]]
@@ -17,14 +20,27 @@ Seen = list[tuple[int, bytes]]
 class Program:
     """One run of a program, whose state is the list of all values with their numbers."""
 
-    def __init__(self, id: int, **options: Any) -> None:
+    def __init__(self, id: int, is_batched: bool = False, **options: Any) -> None:
         self.seen: Seen = []
         self.reigns: list[Reign] = []
         self.on_value: Callable[[int, bytes], object] = lambda number, value: None
-        self.session = Session(
-            CELL_ID, id, self.apply, wake=lambda: None, on_reign=self.reigns.append, check=lambda: None, **options
+        taker = (
+            {"on_batch": lambda batch: [self.apply(*one) for one in batch]} if is_batched else {"on_value": self.apply}
         )
-        self.session.slice_ns = 1 << 60
+        self.backlog = Backlog(CELL_ID, Callbacks(**taker, on_snapshot=self.load), lambda: None)
+        self.session = Session(
+            CELL_ID, id, self.backlog, wake=lambda: None, on_reign=self.reigns.append, check=lambda: None, **options
+        )
+        self.slice_ns = FOREVER  # 0: one value in each turn
+
+    def work(self) -> None:
+        while self.backlog.is_busy():
+            self.backlog.step(self.slice_ns)
+            if not self.slice_ns:
+                return
+
+    def load(self, number: int, data: Any) -> None:
+        self.seen = pickle.load(data)
 
     def apply(self, number: int, value: bytes) -> int:
         self.seen.append((number, value))
@@ -32,11 +48,15 @@ class Program:
         return len(self.seen)
 
     def snapshot(self) -> tuple[Moment, bytes]:
-        return self.session.delivery.moment(), pickle.dumps(self.seen)
+        return self.backlog.moment(), pickle.dumps(self.seen)
 
 
 class ByHand(Driven):
     """A driven member with the methods that a hand-driven cell needs of a replica."""
+
+    def __init__(self, session: Session, work: Callable[[], None]) -> None:
+        super().__init__(session, work)
+        self.work = work
 
     def open_client(self, conn: int) -> None:
         pass
@@ -44,6 +64,7 @@ class ByHand(Driven):
     def turn(self, boot_us: int, wall_ms: int) -> None:
         self.member.turn(boot_us, wall_ms)
         self.session.go_on(wall_ms)
+        self.work()
 
 
 class Logs(Cell):
@@ -71,11 +92,11 @@ class Logs(Cell):
         self.goes_on.discard(me)
         program = self.programs[me]
         program.session.restart(load_core(self.core).LogMember(settings), me)
-        driven = ByHand(program.session)
+        driven = ByHand(program.session, program.work)
         if me in self.snapshots:
             moment, data = self.snapshots[me]
             driven.begin_log(0, moment.handle.instance, moment.handle.history, moment.handle.members)
-            assert driven.begin_after(moment, lambda: setattr(program, "seen", pickle.loads(data)))()
+            assert driven.begin_after(moment, lambda: BytesIO(data))()
         return driven
 
     def install(self, me: int, snapshot: tuple[Moment, bytes]) -> None:

@@ -49,6 +49,8 @@ def recover(
     others, unusable = said["others"], said["unusable"]
     for line in (*report(chosen, others), *(f"Log {each['log']} can't be used: {each['reason']}" for each in unusable)):
         print(escape(line))
+    if "obstacle" in said:
+        print(f"--yes refuses this log: {said['obstacle']}.")
     if witness:
         print("This is a witness, which never leads. After a recovery from its log, it must start as a full replica, "
               "on a machine that fits the data. In a cluster, `fastpaxos-live cluster repair` must follow.")

@@ -1,9 +1,13 @@
 """How far the values have come out of an embedded log: a snapshot of a program's state belongs to such a moment."""
 
+from collections.abc import Callable
+from contextlib import closing
 from struct import Struct
 from typing import NamedTuple
 
-from ..codec.frames import Value, extend_log_hash, value_level
+from xxhash import xxh64_digest
+
+from ..codec.frames import Value, extend_log_hash, members_founding, value_level
 from ..spec.formats import EPOCH, MEMBERS, NOOP, OPERATIONS, VALUE_BYTES
 from ..spec.levels import LEVEL_PRIMARY_ORDER
 from .files import Directory
@@ -19,6 +23,11 @@ _TICKET = Struct("<QQ")  # session and ticket
 _WRITTEN_MS = (1 << 64) - 1
 _RECOVERY_EPOCH = (1 << 64) - 2
 _EXTRA = (1 << 64) - 3  # it is the last one, and `Moment.rest` follows
+_BARE = _TICKET.pack((1 << 64) - 4, 1)  # it comes before that
+_POSITION = Struct("<QQQQ")
+
+type Mark = tuple[int, int, int, int, int, int, int, bytes]
+"""A `Progress` without its tickets, which would take too long to copy for each entry."""
 
 
 class Moment(NamedTuple):
@@ -31,6 +40,7 @@ class Moment(NamedTuple):
     tickets: bytes  # the last one of each session
     extra: int = 0  # as in `Progress`
     rest: bytes = b""  # a bundle of the entry's values that the program had not got yet
+    is_bare: bool = False  # its snapshot has no data: the program's own files have the state
 
     @property
     def number(self) -> int:
@@ -39,7 +49,32 @@ class Moment(NamedTuple):
 
     def encode(self) -> bytes:
         """Return the first chunk of the snapshot."""
-        return self.tickets + _TICKET.pack(_EXTRA, self.extra) + self.rest if self.extra else self.tickets
+        tickets = self.tickets + _BARE * self.is_bare
+        return tickets + _TICKET.pack(_EXTRA, self.extra) + self.rest if self.extra else tickets
+
+
+class Position(NamedTuple):
+    """The moment of a program's state, as it stores that. `recover` uses instances again, so the hash belongs to it."""
+
+    instance: int = 0  # of the entry; 0: the state is empty
+    history: int = 0
+    number: int = 0  # of the last value
+    founding: int = 0  # of the log; 0: it was founded without one
+
+    def encode(self, cell_id: int) -> bytes:
+        """Return it with a checksum that fits only this cell."""
+        fields = _POSITION.pack(*self)
+        return fields + xxh64_digest(fields, cell_id) if self.instance else b""
+
+    @classmethod
+    def decode(cls, cell_id: int, data: bytes) -> Position | None:
+        """Return None unless `encode` has made these bytes."""
+        position = cls(*_POSITION.unpack_from(data.ljust(_POSITION.size, b"\0")))
+        return position if position.encode(cell_id) == data else None
+
+    def shares_founding(self, other: Position) -> bool:
+        """Return whether both may be of the same log."""
+        return len({self.founding, other.founding} - {0}) < 2
 
 
 class Origin(NamedTuple):
@@ -60,11 +95,12 @@ def _count(data: bytes, start: int = 0) -> int:
 
 
 def _decode(handle: Handle, chunk: bytes) -> Moment:
+    tickets, extra, rest = chunk, 0, b""
     for at in range(0, len(chunk) - _TICKET.size + 1, _TICKET.size):
-        session, extra = _TICKET.unpack_from(chunk, at)
-        if session == _EXTRA:
-            return Moment(handle, chunk[:at], extra, chunk[at + _TICKET.size :])
-    return Moment(handle, chunk)
+        if (ticket := _TICKET.unpack_from(chunk, at))[0] == _EXTRA:
+            tickets, extra, rest = chunk[:at], ticket[1], chunk[at + _TICKET.size :]
+            break
+    return Moment(handle, tickets.removesuffix(_BARE), extra, rest, tickets.endswith(_BARE))
 
 
 def embedded_name(cell_id: int) -> str:
@@ -72,13 +108,20 @@ def embedded_name(cell_id: int) -> str:
     return f"log-{cell_id:x}"
 
 
-def read_moment(directory: Directory, cell_id: int, instance: int, prefix: str = "") -> Moment:
-    """Check all of a snapshot, and return the moment that it belongs to. Raises BadSnapshot, OSError."""
+def read_moment(
+    directory: Directory,
+    cell_id: int,
+    instance: int,
+    prefix: str = "",
+    *,
+    checks: Callable[[Moment], bool] = lambda _: True,
+) -> Moment:
+    """Return the moment of a snapshot; if `checks` says so, read all of it. Raises BadSnapshot, OSError."""
     handle = read_handle(directory, cell_id, instance, prefix)
-    parts = data_in(directory, cell_id, handle, prefix)
-    moment = _decode(handle, next(parts, b""))
-    for _ in parts:
-        pass
+    with closing(data_in(directory, cell_id, handle, prefix)) as parts:
+        moment = _decode(handle, next(parts, b""))
+        for _ in parts if checks(moment) else ():
+            pass
     return moment
 
 
@@ -100,6 +143,46 @@ class Progress:
         # By session the last submission that came out, the latest at the end. A member that gets a snapshot sees here
         # which of its submissions are in it. Its own ticket is gone only after TICKETS_MAX later sessions.
         self._tickets: dict[int, int] = {}
+
+    @classmethod
+    def at(cls, moment: Moment) -> Progress:
+        """Return one that has got to that moment."""
+        progress = cls(b"")
+        progress.begin(moment.handle.instance, moment.handle.history, moment.handle.members)
+        progress.resume(moment)
+        return progress
+
+    def mark(self) -> Mark:
+        """Return what `follow` needs."""
+        return (
+            self.instance,
+            self.extra,
+            self.epoch,
+            self.opened,
+            self.written_ms,
+            self.recovery_epoch,
+            self._history,
+            self._members,
+        )
+
+    def follow(self, mark: Mark, origin: Origin | None) -> None:
+        """Go on to the next entry with values, which another `Progress` has taken."""
+        (
+            self.instance,
+            self.extra,
+            self.epoch,
+            self.opened,
+            self.written_ms,
+            self.recovery_epoch,
+            self._history,
+            self._members,
+        ) = mark
+        if origin is not None:
+            self.came_out(origin.session, origin.ticket)
+
+    def position(self, number: int) -> Position:
+        """Return the position after the value of the last entry that has this number."""
+        return Position(self.instance, self._history, number, members_founding(self._members) if self._members else 0)
 
     def begin(self, instance: int, history: int, members: bytes) -> None:
         """Begin after this instance instead, like the log. The rest is unknown until `resume`."""

@@ -8,7 +8,7 @@ The two newest are kept. A start loads the newest one that can be read and that 
 the older one (compaction.py).
 """
 
-from collections.abc import Callable, Collection, Iterable, Iterator
+from collections.abc import Callable, Collection, Generator, Iterable, Iterator
 from contextlib import closing, contextmanager, suppress
 from errno import ENOMEM
 from functools import partial
@@ -520,7 +520,7 @@ def entries_in(file: Readable, cell_id: int, *, sessions: bool = False, as_store
         raise BadSnapshot(str(error)) from None
 
 
-def data_in(directory: Directory, cell_id: int, handle: Handle, prefix: str = "") -> Iterator[bytes]:
+def data_in(directory: Directory, cell_id: int, handle: Handle, prefix: str = "") -> Generator[bytes]:
     """Yield a program's data in the snapshot with this handle, in parts.
 
     Raises BadSnapshot, and OSError for a temporary lack of resources (TRANSIENT).

@@ -38,12 +38,18 @@ class Part(NamedTuple):
     data: bytes = b""
 
 
-def read_part(directory: Directory, wanted: Part, size: int = SNAPSHOT_PART_BYTES) -> Part:
+PREPARING = Part(0, 1, 0)  # in place of a part: the snapshot is being written
+
+
+def read_part(
+    directory: Directory, wanted: Part, size: int = SNAPSHOT_PART_BYTES, among: Collection[int] | None = None
+) -> Part:
     """Return the part that is wanted. If that is not there, or can't be read, return the beginning of another snapshot.
 
-    The newest one that can be read comes first. A part has at most `size` bytes. Raises OSError.
+    The newest one that can be read comes first, `among` these if given. A part has at most `size` bytes. Raises
+    OSError.
     """
-    known = [instance for instance in snapshots(directory) if instance != wanted.size]
+    known = [at for at in snapshots(directory) if at != wanted.size and (among is None or at in among)]
     places = [(instance, 0) for instance in known if instance != wanted.instance]
     if wanted.instance in known:
         places.insert(0, (wanted.instance, wanted.offset))
@@ -133,6 +139,9 @@ class Receiver:
         Raises OSError, and BadSnapshot if it can't be used; call `discard` then.
         """
         is_same = part.instance == self.instance
+        if peer == self.source and part == PREPARING:  # or after a while the next peer would write one, too
+            self._tries = 0
+            return False
         if peer != self.source or part.offset != (self.offset if is_same and self._agreed else 0):
             return False  # asked for before, and not any more
         if is_same and not self._agreed:

@@ -55,6 +55,12 @@ class Values:
     def deliver(self, on_value: Callable[[int, bytes], object], until_ns: int) -> None:
         """Give the program one value, and more until that time of `now_ns`; end their futures."""
 
+    def take(self, batch: list[tuple[int, bytes]]) -> None:
+        """Add all values that count to a batch, with their numbers. `end` must follow."""
+
+    def end(self, replies: list[object] | None) -> None:
+        """End the futures, with the program's replies to that whole batch."""
+
     def rest(self) -> bytes:
         """Return the values that are left, as a bundle; nothing if there are none."""
 

@@ -283,6 +283,7 @@ cdef class Values:
     cdef bint is_bundle
     cdef uint64_t last, epoch
     cdef list results
+    cdef list places     # after `take`, for each future: that of its value in the batch, or why it has none
 
     def __init__(self, bytes data not None, Py_ssize_t start, bint is_bundle, uint64_t last, uint64_t epoch, results):
         self.data, self.at, self.is_bundle, self.last, self.epoch = data, start, is_bundle, last, epoch
@@ -330,9 +331,39 @@ cdef class Values:
                 if own is not None:
                     own.end(reply if own.wants_reply else number, None)
             elif own is not None:
-                own.end(None, Fenced(f"the value was for epoch {epoch}, and the log has reached epoch {self.epoch}"))
+                own.end(None, self.fenced(epoch))
             if now_ns() >= until_ns:
                 return
+
+    cdef object fenced(self, uint64_t epoch):
+        return Fenced(f"the value was for epoch {epoch}, and the log has reached epoch {self.epoch}")
+
+    def take(self, list batch not None):
+        cdef uint64_t epoch
+        self.places = []
+        while self.left:
+            epoch = self.epoch
+            value = self.next(&epoch)
+            if value is None:
+                self.left = 0
+                return
+            if self.left <= len(self.results):
+                self.places.append(len(batch) if epoch == self.epoch else self.fenced(epoch))
+            self.left -= 1
+            if epoch == self.epoch:
+                batch.append((self.last - self.left, value))
+
+    def end(self, list replies):
+        cdef uint64_t number = self.last - len(self.results)
+        cdef Request own
+        for own, place in zip(self.results, self.places):
+            number += 1
+            if type(place) is not int:
+                own.end(None, place)
+            elif own.wants_reply:
+                own.end(None if replies is None else replies[place], None)
+            else:
+                own.end(number, None)
 
     def rest(self):
         return (<object>self.left).to_bytes(COUNT_BYTES, "little") + self.data[self.at:] if self.left else b""

@@ -3,6 +3,7 @@
 import re
 from collections.abc import Iterable, Mapping
 from pathlib import Path
+from typing import NamedTuple
 
 from ..config.cell import CellConfig, Lease, Limits, ReplicaConfig, is_unspecified, parse_address, parse_lease
 from ..config.fsync import parse_fsync
@@ -11,10 +12,37 @@ from ..cores import CORES
 from ..disk.progress import embedded_name
 from ..peers.handshake import SECRET_BYTES
 from ..spec.limits import GROUP_ALIGN, REPLICAS_MAX
+from ..text import Address
+from .program import Callbacks
 
 WINDOW = 32  # entries in flight
 LEASE = Lease()
 TIMEOUTS_MS = range(20, 600_001)
+UNPROTECTED = "is open to other machines and there is no authentication: pass a `secret`, or insecure=True"
+
+
+class Options(NamedTuple):
+    """The arguments that the member's thread needs."""
+
+    config: CellConfig
+    name: str
+    core: str
+    secret: bytes | None
+    new: bool
+    reuses: bool  # a directory that has data, in spite of `new`
+    joins: bool
+    may_be_public: bool
+    syncs_marks: bool
+    finishes_upgrade: bool
+    listen: Address | None
+
+
+def check_callbacks(callbacks: Callbacks) -> None:
+    """Raise ValueError unless they go together."""
+    if (callbacks.on_value is None) == (callbacks.on_batch is None):
+        raise ValueError("a Log needs either on_value or on_batch")
+    if (callbacks.on_sync or callbacks.on_save) and None in callbacks[1:]:
+        raise ValueError("a Log with its state on disk needs on_batch, on_sync, on_save and on_snapshot")
 
 
 def _check_members(members: Mapping[str, str]) -> None:
@@ -72,7 +100,13 @@ def lease_of(election_timeout_ms: int, heartbeat_ms: int) -> Lease:
 
 
 def cell_of(
-    members: Mapping[str, str], data: str | Path, cell: int, fsync: str, bootstrap: str, lease: Lease
+    members: Mapping[str, str],
+    data: str | Path,
+    cell: int,
+    fsync: str,
+    bootstrap: str,
+    lease: Lease,
+    tls_dir: str | Path | None,
 ) -> CellConfig:
     """Return the configuration of a member that has its files in `data`. Raises ValueError."""
     if bootstrap not in ("all", "majority"):
@@ -85,4 +119,5 @@ def cell_of(
         replicas=tuple(_member(id, *member, path) for id, member in enumerate(members.items(), 1)),
         fsync=parse_fsync(fsync), core=None, redirect="auto", reads="lease", align=GROUP_ALIGN, secret=None,
         limits=Limits(window=WINDOW), lease=lease, bootstrap=bootstrap,
+        tls_dir=None if tls_dir is None else Path(tls_dir).absolute(),
     )  # fmt: skip

@@ -8,14 +8,15 @@ will do, so the member asks again whenever the question or its answer may be los
 """
 
 from collections import deque
-from collections.abc import Callable
 from dataclasses import dataclass
+from functools import partial
 
 from ..interfaces import LogMember
 from ._values import Intake, Result
 from .delivery import Delivery
 from .errors import Ended
 from .messages import ANSWER, HEAD, QUESTION
+from .program import Call, Program
 
 
 @dataclass(slots=True)
@@ -27,15 +28,20 @@ class Question:
     round: int = 0  # that confirms its answer; 0: none has begun in this mastership
 
 
+def _abandon(results: list[Result[int]]) -> None:
+    for result in results:
+        result.settle(None, Ended())
+
+
 class Barriers:
     """The barriers of one member, and the questions that it answers as the master."""
 
-    def __init__(self, session: int, intake: Intake, delivery: Delivery, check: Callable[[], None]) -> None:
-        """Take the barriers from `intake`; call `check`, which may raise, before one ends. `restart` must follow."""
+    def __init__(self, session: int, intake: Intake, delivery: Delivery, program: Program) -> None:
+        """Take the barriers from `intake`. `restart` must follow."""
         self._session = session
         self._intake = intake
         self._delivery = delivery
-        self._check = check
+        self._program = program
         self._number = 0  # of the last question
         self._asking: list[Result[int]] = []  # the barriers that wait for its answer
         self._answered: deque[tuple[int, list[Result[int]]]] = deque()  # with the instance that they wait for
@@ -67,23 +73,24 @@ class Barriers:
             self._asking = []
 
     def go_on(self, master: int) -> bool:
-        """Ask, answer, and end the barriers that are reached. Return whether the next turn may bring more."""
+        """Ask, answer, and pass on the barriers that are reached. Return whether the next turn may bring more."""
         self._answer(master)
         self._ask(master)
         self._answer(master)
-        while self._answered and self._delivery.has(self._answered[0][0]):
-            self._check()
-            number = self._delivery.number()
-            for result in self._answered[0][1]:
-                result.settle(number)
-            self._answered.popleft()
+        while self._answered and (number := self._delivery.reached(self._answered[0][0])) is not None:
+            _, results = self._answered.popleft()
+            self._program.add(Call(partial(self._pass, results, number), partial(_abandon, results), may_wait=True))
         return bool(self._questions) if master == self._me else bool(self._asking) and self._asked != master
 
     def close(self) -> None:
         """End all barriers that were asked for."""
         for results in (*(results for _, results in self._answered), self._asking):
-            for result in results:
-                result.settle(None, Ended())
+            _abandon(results)
+
+    def _pass(self, results: list[Result[int]], number: int) -> None:
+        # In the program's thread.
+        for result in results:
+            result.settle(max(number, self._program.applied))
 
     def _ask(self, master: int) -> None:
         if master != self._asked:

@@ -1,121 +1,183 @@
 """Values on their way out of the log: the program gets each once and in order, alone or in a snapshot.
 
-A bundle may take the program long. So a turn gives it only a slice of time, and heartbeats go on in between.
+A program with its state on disk names a position at its start, and gets only what follows. Its files are often ahead of
+the log's commit index, which reaches the disk later. They count once the log has got there, with the same hash.
 """
 
 from collections import deque
 from collections.abc import Callable
+from typing import Any, BinaryIO, NamedTuple
 
 from ..codec.frames import value_header
-from ..disk.progress import Moment, Progress
-from ..interfaces import ChosenEntry, LogMember
+from ..disk.progress import Moment, Origin, Position, Progress
+from ..interfaces import LogMember
 from ..spec.formats import EPOCH, NOOP, VALUE_BYTES
-from ._values import Values, now_ns
+from ._values import VALUE_COST, Result, Values
+from .errors import WrongState
+from .program import Entry, Program, ignore
 from .submissions import Submissions
 
-FOREVER = (1 << 64) - 1
+CUT_BYTES = 1 << 20  # of log between two cuts
+ENTRY_BYTES = 128  # that an entry takes in the log besides its value, roughly
+CUTS_KEPT = 1024  # for peers that lag or are down
+
+_REBUILD = "bring the right files, or remove them and this member's directory, so that it rebuilds from the others"
+
+
+class Cut(NamedTuple):
+    """A moment behind which the log may be trimmed."""
+
+    moment: Moment
+    position: int  # a write group after this place in the log has a commit index that reaches the moment
 
 
 class Delivery:
-    """What one run of a program has got. It outlasts a member that is rebuilt, and so replays its log."""
+    """What one run of a program has been handed. It outlasts a member that is rebuilt, and so replays its log."""
 
-    def __init__(
-        self,
-        session: int,
-        submissions: Submissions,
-        on_value: Callable[[int, bytes], object],
-        check: Callable[[], None],
-    ) -> None:
+    def __init__(self, session: int, submissions: Submissions, program: Program, check: Callable[[], None]) -> None:
         """Call `check`, which may raise, before the program gets anything. `restart` must follow."""
         self._session = session
         self._submissions = submissions
-        self._on_value = on_value
+        self._program = program
         self._check = check
-        self._delivered = 0  # the last entry that the program has got values or a snapshot of
-        self._given: Progress | None = None  # up to there; a log that is replayed again has less for a while
-        self._values = Values(b"", 0, True, 0, 0, ())  # of that entry
+        self._handed = 0  # the last entry that the program has been handed values or a snapshot of
+        self.head = 0  # the instance of the last value in it
+        self.ahead: Position | None = None  # of the program's files, until the log has got there
         self.awaited = 0  # the last entry with the values of another member, which waits to learn that it is chosen
 
     def restart(self, member: LogMember) -> None:
         """Go on with this member, whose log comes out from the beginning."""
-        self._values.deliver(self._on_value, FOREVER)
         self._member = member
-        self._chosen: deque[ChosenEntry] = deque()
-        self._snapshot: tuple[Moment, Callable[[], None]] | None = None  # the values in it are left out
+        self._snapshot: tuple[Moment, Callable[[], BinaryIO]] | None = None  # the values in it are left out
+        self._uncut_bytes = 0
+        self.cuts: deque[Cut] = deque(maxlen=2 * CUTS_KEPT)
         self.progress = Progress(member.members())
 
-    def begin_after(self, snapshot: Moment, load: Callable[[], None]) -> None:
-        """Leave out the values in a snapshot. If the log leads to it, and the program lacks them, call `load`."""
-        self._snapshot = snapshot, load
-        self._look_for(snapshot, load)
+    def needs(self, snapshot: Moment) -> bool:
+        """Return whether the program lacks values that a snapshot has."""
+        handle, ahead = snapshot.handle, self.ahead
+        if ahead is None:
+            return handle.instance > self._handed
+        if handle.instance != ahead.instance:
+            return handle.instance > ahead.instance
+        return handle.history != ahead.history or snapshot.number > ahead.number
 
-    def go_on(self, until_ns: int = FOREVER) -> bool:
-        """Deliver what is chosen, at least one value, and more until that time. Return whether some are left."""
-        chosen = self._chosen
-        chosen += self._member.drain_values()
-        while True:
-            if self._values.left:
-                self._values.deliver(self._on_value, until_ns)
-                if now_ns() >= until_ns:
-                    return bool(self._values.left or chosen)
-            if not chosen:
-                return False
-            self._open(*chosen.popleft())
+    def begin_after(self, snapshot: Moment, open: Callable[[], BinaryIO]) -> None:
+        """Leave out the values in a snapshot. If the log leads to it, and the program `needs` it, `open` its data."""
+        self._snapshot = snapshot, open
+        self._look_for(snapshot, open)
 
-    def has(self, instance: int) -> bool:
-        """Return whether the program has got all values of the log up to this entry."""
-        return self._snapshot is None and instance <= self.progress.instance - bool(self._values.left)
+    def go_on(self) -> None:
+        """Hand the program what is chosen. Raises WrongState."""
+        for instance, value in self._member.drain_values():
+            self._open(instance, value)
 
-    def number(self) -> int:
-        """Return the instance number that the program has reached, as `on_value` counts them."""
-        progress = self._given or self.progress
-        return progress.instance + progress.extra - self._values.left
+    def reached(self, instance: int) -> int | None:
+        """Return the instance that a barrier gives whose answer is this entry; None: the log has not got there.
 
-    def moment(self) -> Moment:
-        """Return the moment after the last value that the program has got."""
-        return (self._given or self.progress).now(self._values.rest())
-
-    def close(self) -> None:
-        """End the futures of the values that the program won't get."""
-        self._values.abandon()
+        Raises WrongState: the answer covers all that was chosen before this run.
+        """
+        progress = self.progress
+        if self._snapshot is not None or instance > progress.instance:
+            return None
+        if self.ahead is not None:
+            raise self._foreign(self.ahead)
+        self._check()
+        return progress.instance + progress.extra
 
     def _open(self, instance: int, value: bytes) -> None:
         header, progress, submissions = value_header(value), self.progress, self._submissions
         origin = progress.add(instance, header, value)
         if self._snapshot is not None:
-            self._look_for(*self._snapshot)
-        elif origin is not None:
-            self._check()
-            if instance > self._delivered:
-                results = []
-                if origin.session == self._session:
-                    assert submissions.is_next(origin.ticket), "values of a member came out of the log in another order"
-                    results = submissions.finish(origin.ticket)
-                else:
-                    self.awaited = instance
-                self._delivered, self._given = instance, progress
-                last = instance + progress.extra
-                self._values = Values(value, VALUE_BYTES, origin.is_bundle, last, progress.token, results)
+            return self._look_for(*self._snapshot)
+        if self.ahead is not None and instance == self.ahead.instance:
+            is_bundle = origin is not None and origin.is_bundle
+            self._meet(self.ahead, self._values(value, VALUE_BYTES) if is_bundle else self._values(b"", 0))
+        if origin is not None:
+            self._note_cut(len(value))
+            if self.ahead is None:
+                self._check()
+                if instance > self._handed:
+                    self._take(instance, value, origin)
         elif header.kind == EPOCH:
             submissions.begin_epoch()
         elif header.kind == NOOP and header.time_ms:
             submissions.has_timestamp = True
 
-    def _look_for(self, snapshot: Moment, load: Callable[[], None]) -> None:
+    def _note_cut(self, size: int) -> None:
+        self._uncut_bytes += ENTRY_BYTES + size
+        if self._uncut_bytes >= CUT_BYTES:
+            self._uncut_bytes = 0
+            self.cuts.append(Cut(self.progress.now(), self._member.appended_position()))
+
+    def _take(self, instance: int, value: bytes, origin: Origin) -> None:
+        submissions, results = self._submissions, []
+        if origin.session == self._session:
+            assert submissions.is_next(origin.ticket), "values of a member came out of the log in another order"
+            results = submissions.finish(origin.ticket)
+        else:
+            self.awaited = instance
+        self._hand(self._values(value, VALUE_BYTES, results, origin.is_bundle), origin, len(value))
+
+    def _values(
+        self, data: bytes, start: int, results: list[Result[Any]] | None = None, is_bundle: bool = True
+    ) -> Values:
         progress = self.progress
+        return Values(data, start, is_bundle, progress.instance + progress.extra, progress.token, results or ())
+
+    def _hand(self, values: Values, origin: Origin | None, size: int) -> None:
+        progress = self.progress
+        self._handed, self.head = progress.instance, progress.instance + progress.extra
+        if values.left or origin is not None:
+            self._program.add(Entry(values, progress.mark(), origin, size + VALUE_COST * max(values.left, 1)))
+
+    def _meet(self, ahead: Position, values: Values) -> None:
+        # The log has got to the entry of the program's position, which may lie within these values.
+        progress = self.progress
+        if progress.position(0).history != ahead.history:
+            raise self._foreign(ahead)
+        self.ahead = None
+        self._check()
+        while values.left and progress.instance + progress.extra - values.left < ahead.number:
+            values.deliver(ignore, 0)
+        self._program.begin_at(moment := progress.now(values.rest()), values)
+        self._hand(values, None, len(moment.rest))
+
+    def _foreign(self, ahead: Position) -> WrongState:
+        return WrongState(
+            f"the program's files have values that this log lacks, up to instance {ahead.number}: `recover` has "
+            f"dropped them, or the files belong to another log; {_REBUILD}"
+        )
+
+    def _look_for(self, snapshot: Moment, open: Callable[[], BinaryIO]) -> None:
+        progress, ahead = self.progress, self.ahead
         if not progress.is_at(snapshot):
             return
         progress.resume(snapshot)
         self._snapshot = None
+        if ahead is not None and not ahead.shares_founding(progress.position(0)):
+            raise self._foreign(ahead)  # before a snapshot could overwrite them
+        if self.needs(snapshot):
+            self._load(snapshot, open)
+        elif ahead is None:
+            self._check()
+        elif ahead.instance == progress.instance:
+            self._meet(ahead, self._values(snapshot.rest, 0))
+
+    def _load(self, snapshot: Moment, open: Callable[[], BinaryIO]) -> None:
+        progress = self.progress
+        if snapshot.is_bare and self._program.callbacks.on_sync is None:
+            raise WrongState(f"only a program's own files have the values up to instance {snapshot.number}: this Log "
+                             "needs on_sync")  # fmt: skip
+        if snapshot.is_bare:
+            raise WrongState(
+                f"the program's files are at instance {self.ahead.number if self.ahead else self.head}, but the log is "
+                f"trimmed up to {snapshot.number}: {_REBUILD}"
+            )
+        self.ahead = None
         self._check()
-        if progress.instance <= self._delivered:
-            return
-        last, ticket = progress.instance + progress.extra, progress.ticket(self._session)
-        self._delivered, self._given = progress.instance, progress
-        self._values = Values(snapshot.rest, 0, True, last, progress.token, ())
-        load()
-        results = self._submissions.finish(ticket)
-        skipped = len(results) - self._values.left * (progress.last_session() == self._session)
-        self._values = Values(snapshot.rest, 0, True, last, progress.token, results[skipped:])
-        for result in results[:skipped]:
-            result.skip(snapshot.number)
+        data, results = open(), self._submissions.finish(progress.ticket(self._session))
+        skipped = len(results) - self._values(snapshot.rest, 0).left * (progress.last_session() == self._session)
+        values = self._values(snapshot.rest, 0, results[skipped:])
+        self._program.load(progress.now(snapshot.rest), values, data, results[:skipped])
+        self._hand(values, None, len(snapshot.rest))

@@ -1,4 +1,10 @@
-"""Why a future of the embedded log has no result."""
+"""Why a future of the embedded log has no result, or a program's files can't be used."""
+
+from ..host.exits import Fatal
+
+
+class WrongState(Fatal):
+    """The program's own files don't fit the log. Neither has been changed."""
 
 
 class Busy(Exception):

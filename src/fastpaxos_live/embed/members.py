@@ -16,6 +16,7 @@ from ..peers.handshake import Refused as NoPeer
 from ..peers.seats import Membership
 from ..server.loggers import log
 from ..server.peers.joining import hello_of
+from ..server.tls.certificates import Certificates
 from ..server.workers import Workers
 from ..text import Address
 from .messages import ABOUT_MEMBERS, HEAD
@@ -44,11 +45,8 @@ class Changes:
         self._news.set()
         self._news = Event()
 
-    def begin(self, request: Request, done: Callable[[Refused | None], None]) -> None:
-        """Have a request carried out, and call `done` with the outcome, unless the host stops first."""
-        self._context.spawn(self._pursue, request, done)
-
-    async def _pursue(self, request: Request, done: Callable[[Refused | None], None]) -> None:
+    async def pursue(self, request: Request) -> None:
+        """Have a request carried out. Raises Refused, also if the host stops first."""
         context = self._context
         deadline = context.now() + PATIENCE_S
         while not context.stopping.is_set:
@@ -59,11 +57,11 @@ class Changes:
                     await self._ask(request)
             except Refused as reason:
                 if not reason.is_transient or context.now() >= deadline:
-                    return done(reason)
+                    raise
                 await context.stopping.wait(PAUSE_S)
             else:
-                context.roster.poll()
-                return done(None)
+                return context.roster.poll()
+        raise NotYet("this member is stopping")
 
     async def _ask(self, request: Request) -> None:
         # Returns when the roster has the change. Raises Refused.
@@ -118,7 +116,7 @@ class Changes:
 
 
 async def await_seat(
-    name: str, peers: Iterable[Address], key: bytes, is_stopping: Callable[[], bool]
+    name: str, peers: Iterable[Address], key: bytes, certificates: Certificates | None, is_stopping: Callable[[], bool]
 ) -> Membership | None:
     """Ask these members until one of them lists `name`, and return the members; None if it must stop before."""
     logged, loop, thread = set(), asyncio.get_running_loop(), Workers("join")
@@ -127,7 +125,7 @@ async def await_seat(
             if is_stopping():
                 return None
             try:
-                known = (await loop.run_in_executor(thread, hello_of, peer, key)).members
+                known = (await loop.run_in_executor(thread, hello_of, peer, key, certificates)).members
             except (OSError, NoPeer) as error:
                 reason = str(error)
             else:

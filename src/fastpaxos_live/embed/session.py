@@ -6,13 +6,12 @@ from typing import NamedTuple
 from ..disk.progress import SESSION_BITS, TICKET_BITS
 from ..interfaces import LogMember
 from ..spec.levels import LEVEL_MAX
-from ._values import ENTRY_BYTES_MAX, Intake, now_ns
+from ._values import ENTRY_BYTES_MAX, Intake
 from .barriers import Barriers
 from .delivery import Delivery
-from .messages import ABOUT_MEMBERS, ANSWER, HEAD, QUESTION
+from .messages import ABOUT_MEMBERS, ANSWER, HEAD, QUESTION, STANDING
+from .program import Program, ignore
 from .submissions import Submissions
-
-SLICE_NS = 10_000_000  # of a turn, for `on_value`
 
 
 class Reign(NamedTuple):
@@ -29,7 +28,7 @@ class Session:
         self,
         cell_id: int,
         id: int,
-        on_value: Callable[[int, bytes], object],
+        program: Program,
         *,
         wake: Callable[[], object],
         on_reign: Callable[[Reign], None],
@@ -44,15 +43,22 @@ class Session:
         """
         self.values, self.waiting_barriers = Intake(wake), Intake(wake)
         self.submissions = Submissions(cell_id, id, self.values)
-        self.delivery = Delivery(id, self.submissions, on_value, check)
-        self.barriers = Barriers(id, self.waiting_barriers, self.delivery, check)
+        self.program = program
+        self.delivery = Delivery(id, self.submissions, program, check)
+        self.barriers = Barriers(id, self.waiting_barriers, self.delivery, program)
         self.reign = Reign(0, 0)
         self.level = 0
-        self.slice_ns = SLICE_NS
-        self.on_members: Callable[[int, int, bytes], None] = lambda peer, number, data: None
-        self._wake = wake
+        self.trusts_position = True  # see `Driven.commit_to_position`
+        self.on_members: Callable[[int, int, bytes], None] = ignore
+        self.on_standing: Callable[[int, int, int, bytes], None] = ignore
         self._on_reign = on_reign
         self._finishes_upgrade = finishes_upgrade
+
+    def open(self) -> None:
+        """Ask a program with its own files for their position, in its thread, before the first member."""
+        if self.program.callbacks.on_sync is not None and (position := self.program.stored()).instance:
+            self.delivery.ahead = position
+            self.waiting_barriers.add(b"")  # which notices a log that will never get there
 
     def restart(self, member: LogMember, me: int) -> None:
         """Go on with this member, which has the id `me`. Its log comes out from the beginning."""
@@ -71,26 +77,24 @@ class Session:
     def go_on(self, wall_ms: int) -> bool:
         """Do all that a turn of the member has made possible. Return whether to call this after the next one anyway."""
         member, values, barriers = self.member, self.values, self.waiting_barriers
-        values.is_awake = barriers.is_awake = True  # what callbacks submit is taken below
+        values.is_awake = barriers.is_awake = True  # what other threads submit meanwhile is taken below
         master = member.master()
         if self.reign.master not in (0, master):
             self._note(Reign(0, self.reign.epoch))
-        is_behind = self.delivery.go_on(now_ns() + self.slice_ns)
-        if is_behind != self._is_held:
-            member.hold_entries(is_behind)
-            self._is_held = is_behind
+        self.delivery.go_on()
+        if (is_full := self.program.is_full()) != self._is_held:
+            member.hold_entries(is_full)
+            self._is_held = is_full
         for peer, data in member.drain_heard():
             self._hear(peer, data)
-        if is_behind:
-            self._wake()
-        elif master:
-            self._follow(master)
-        waits = self.level < LEVEL_MAX and self._watch_level(master)
+        is_open = self.delivery.ahead is None
+        waits = bool(master) and is_open and not self._follow(master)
+        waits |= self.level < LEVEL_MAX and self._watch_level(master)
         barriers.is_awake = False
         if not self.barriers.is_idle():
             waits |= self.barriers.go_on(master)
         values.is_awake = False
-        if not is_behind:  # so a master takes no more than its program can apply
+        if is_open and not is_full:  # so a master takes no more than its program can apply
             waits |= self.submissions.go_on(master, self.level, wall_ms)
         if master == self.me and max(self.delivery.awaited, self.barriers.awaited) > self.submissions.told:
             self.submissions.told = member.chosen()
@@ -99,7 +103,7 @@ class Session:
 
     def close(self) -> None:
         """End all futures, and all later ones."""
-        for part in self.delivery, self.submissions, self.values, self.barriers, self.waiting_barriers:
+        for part in self.program, self.submissions, self.values, self.barriers, self.waiting_barriers:
             part.close()
         self._note(Reign(0, self.reign.epoch))
 
@@ -116,12 +120,17 @@ class Session:
             self.barriers.hear_answer(first, ticket, int.from_bytes(body, "little"))
         elif session == ABOUT_MEMBERS:
             self.on_members(peer, ticket, body)
+        elif session == STANDING:
+            self.on_standing(peer, first, ticket, body)
 
-    def _follow(self, master: int) -> None:
-        # A member hears of a master before the entry of its epoch, and a replay passes old epochs again.
-        progress = self.delivery.progress
-        if master == progress.master() and (epoch := progress.token) >= self.reign.epoch:
-            self._note(Reign(master, epoch))
+    def _follow(self, master: int) -> bool:
+        # Returns whether the reign is that master's. A member hears of a master before the entry of its epoch, and one
+        # that catches up passes old epochs, perhaps of the same master.
+        progress, reign = self.delivery.progress, self.reign
+        is_known = master == progress.master() and progress.token >= reign.epoch
+        if is_known and (reign.master or self.member.is_caught_up()):
+            self._note(Reign(master, progress.token))
+        return self.reign.master == master
 
     def _note(self, reign: Reign) -> None:
         if reign != self.reign:

@@ -4,12 +4,14 @@ The program asks for one at a moment between two values, takes it while the log 
 the log write it to its directory. So the program can abandon a snapshot by forgetting it.
 """
 
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Generator, Iterator
 from concurrent.futures import Future
 from contextlib import suppress
 from dataclasses import dataclass
 from functools import partial
-from io import BufferedReader, BytesIO, RawIOBase
+from io import BufferedReader, RawIOBase
+from itertools import chain
+from math import inf
 from pathlib import Path
 from threading import RLock
 from typing import BinaryIO
@@ -26,13 +28,27 @@ from ..host.runtime import Event
 from ..host.snapshot_files import SnapshotFiles
 from ..spec.limits import SNAPSHOT_CHUNK_BYTES
 
+_END = bytearray()
+
+type Data = bytes | Path | Iterator[bytes]
+
+
+def begun(data: object, *, may_be_file: bool = True) -> Data:
+    """Return a program's data to write. A generator runs to its first `yield` now, before the state moves on."""
+    if isinstance(data, Generator):
+        return chain([next(data, b"")], data)
+    if isinstance(data, bytes) or may_be_file and isinstance(data, Path):
+        return data
+    forms = "bytes, a generator of bytes, or the Path of a file" if may_be_file else "bytes or a generator of bytes"
+    raise TypeError(f"a snapshot is {forms}, not {type(data).__name__}")
+
 
 @dataclass(frozen=True, eq=False, slots=True)
 class Report:
     """A snapshot that the program has taken."""
 
     moment: Moment
-    data: bytes | Path
+    data: Data
     done: list[Future[None]]  # also those of older ones, which this one replaces
 
 
@@ -79,17 +95,15 @@ class Snapshot:
         """The instance of the last value in it."""
         return self._moment.number
 
-    def taken(self, data: bytes | Path) -> Future[None]:
-        """Report the snapshot: the state after `instance`, as bytes or as a file. May be called from any thread.
+    def taken(self, data: bytes | Generator[bytes] | Path) -> Future[None]:
+        """Report the snapshot: the state after `instance`, as bytes, in parts, or as a file. Any thread may call this.
 
         The future ends when the log has a durable copy, or another snapshot that replaces as many entries; until then
         the file must not change. Its exception is the reason for a failure: then the log is as before. Raises TypeError
         for other data.
         """
-        if not isinstance(data, bytes | Path):
-            raise TypeError(f"a snapshot is bytes, or the Path of a file, not {type(data).__name__}")
         done: Future[None] = Future()
-        self._report(Report(self._moment, data, [done]))
+        self._report(Report(self._moment, begun(data), [done]))
         return done
 
 
@@ -104,12 +118,18 @@ class _Data(RawIOBase):
         return True
 
     def readinto(self, buffer: memoryview) -> int:  # type: ignore[override]
-        if not self._rest:
-            self._rest = memoryview(next(self._parts, b""))
+        while not self._rest:
+            if (part := next(self._parts, _END)) is _END:
+                return 0
+            self._rest = memoryview(part).cast("B")
         size = min(len(buffer), len(self._rest))
         buffer[:size] = self._rest[:size]
         self._rest = self._rest[size:]
         return size
+
+    def close(self) -> None:
+        self._parts = iter(())  # which ends a generator, and closes its files
+        super().close()
 
 
 def open_data(directory: Directory, cell_id: int, moment: Moment) -> BinaryIO:
@@ -128,6 +148,7 @@ class Saver:
         self._files = files
         self._reports = reports
         self._woken = Event()
+        self._pause_s = inf  # between two rounds of `_work`, unless it is woken
         self._turn: tuple[Event, Event] | None = None  # of a cure that waits for the files: it begins, and has ended
 
     def start(self) -> None:
@@ -177,25 +198,28 @@ class Saver:
 
     async def _run(self) -> None:
         while True:
-            await self._woken.wait()
+            await self._woken.wait(self._pause_s)
             self._woken.clear()
             await self._let_cure()
             if self._files.is_disk_full:
                 await self._files.free_space(lambda: self._files.is_disk_full)
-            while (report := self._reports.first()) is not None:
-                error = await self._save(report)
-                for done in self._reports.end():
-                    if not done.set_running_or_notify_cancel():
-                        continue
-                    if error is None:
-                        done.set_result(None)
-                    else:
-                        done.set_exception(error)
+            await self._work()
+
+    async def _work(self) -> None:
+        while (report := self._reports.first()) is not None:
+            error = await self._save(report)
+            for done in self._reports.end():
+                if not done.set_running_or_notify_cancel():
+                    continue
                 if error is None:
-                    await self._files.compact()
-                    if self._files.is_disk_full:
-                        self.wake()
-                await self._let_cure()
+                    done.set_result(None)
+                else:
+                    done.set_exception(error)
+            if error is None:
+                await self._files.compact()
+                if self._files.is_disk_full:
+                    self.wake()
+            await self._let_cure()
 
     async def _save(self, report: Report) -> Exception | None:
         # Returns why there is no snapshot.
@@ -203,7 +227,7 @@ class Saver:
         try:
             if not await self._files.run(self._is_wanted, instance):
                 return None
-            await self._files.save(report.moment.handle, partial(self._copy, report))
+            await self._files.save(report.moment.handle, partial(self._copy, report.moment, report.data))
         except Exception as error:  # the file may be missing, or no file at all; the program decides what to do
             log.warning("no snapshot was taken", reason=reason_of(error))
             return error
@@ -217,10 +241,13 @@ class Saver:
         known = snapshots(data_dir.directory)
         return instance not in known and instance > max(data_dir.meta.begins.instance, *known[KEPT - 1 : KEPT], 0)
 
-    async def _copy(self, report: Report, writer: SnapshotWriter) -> None:
-        await self._files.run(writer.add_data, report.moment.encode())
-        data = report.data
-        source: BinaryIO = BytesIO(data) if isinstance(data, bytes) else await self._files.run(open, data, "rb")
+    async def _copy(self, moment: Moment, data: Data, writer: SnapshotWriter) -> None:
+        await self._files.run(writer.add_data, moment.encode())
+        source: BinaryIO
+        if isinstance(data, Path):
+            source = await self._files.run(open, data, "rb")
+        else:
+            source = BufferedReader(_Data(iter([data]) if isinstance(data, bytes) else data))
 
         def step() -> bool:
             for _ in range(writer.sync_bytes // SNAPSHOT_CHUNK_BYTES):

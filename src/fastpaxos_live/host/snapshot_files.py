@@ -274,8 +274,12 @@ class SnapshotFiles:
         log_bytes = self._replica.needs_from(max(sizes)) - self._data_dir.meta.begins.position
         newest = sizes.pop(max(sizes))
         if not limits.retention.time_ms and is_outdated(limits, log_bytes + sum(sizes.values()), newest):
-            await self.run(drop_snapshots, directory, 1, self._pinned(), self._undo.keep)
-            await self.compact(1, is_checked=True)
+            await self.keep_newest()
+
+    async def keep_newest(self) -> None:
+        """Keep only the newest snapshot, which was just read back, and the log after it. Raises OSError."""
+        await self.run(drop_snapshots, self._data_dir.directory, 1, self._pinned(), self._undo.keep)
+        await self.compact(1, is_checked=True)
 
     async def compact(self, keep: int = KEPT, *, is_checked: bool = False) -> None:
         """Compact the log up to the oldest snapshot. On a full disk, `keep` only the newest sound one.

@@ -7,7 +7,7 @@ A snapshot is fetched by offset, since equal states give equal files.
 """
 
 from collections import deque
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Collection, Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass, field
 from math import inf
@@ -16,7 +16,7 @@ from typing import NamedTuple, TypeVar
 from ..disk.compaction import beginning_after, log_end
 from ..disk.datadir import InstallFailed
 from ..disk.snapshots import BadSnapshot, Handle
-from ..disk.transfer import PARTS_MAX, Part, Receiver, Window, read_part
+from ..disk.transfer import PARTS_MAX, PREPARING, Part, Receiver, Window, read_part
 from ..spec.formats import SNAPSHOT_FETCH, SNAPSHOT_PART
 from .context import Context
 from .exits import Fatal, Installed, reason_of
@@ -106,6 +106,10 @@ class Transfers:
         self._limits = context.limits
         self.receiver = Receiver(context.data_dir.directory, context.data_dir.meta.cell_id, context.peers)
         self.is_disk_full = False  # then parts of a snapshot that the log does not need go soon
+        # For an application that writes a snapshot only when a peer asks for one.
+        self.offered: Callable[[], Collection[int]] | None = None  # the snapshots that peers may get; None: all
+        self.on_none_offered: Callable[[Part], None] = lambda wanted: None
+        self.is_preparing = False
         self._window = Window(context.limits.part_bytes)
         self._asked_at = self._logged_at = -inf  # the last request to a peer, and the last line about the progress
         self._arrived: deque[tuple[int, Part]] = deque()  # with their senders; the first one is being written
@@ -178,10 +182,19 @@ class Transfers:
 
     # --- the sender
     async def _send(self, peer: int, wanted: Part) -> None:
+        directory, among = self._context.data_dir.directory, self.offered and {*self.offered()} - {wanted.size}
+        if among == set():
+            self.on_none_offered(wanted)
+            if self.is_preparing:
+                self._replica.send_part(peer, SNAPSHOT_PART, *PREPARING)
+                self._context.touch()
+            return
         try:
-            part = await self._run(read_part, self._context.data_dir.directory, wanted, self._limits.part_bytes)
+            part = await self._run(read_part, directory, wanted, self._limits.part_bytes, among)
         except OSError:
             return  # the peer asks again
+        if self.offered is not None and part.instance not in self.offered():  # another may have got its name
+            return
         if part.instance:
             self.pin(part.instance, part.size, peer)
             if part.offset + len(part.data) >= part.size and self._sent.get(peer) != part.instance:

@@ -107,3 +107,5 @@ LEVEL_KEPT_REPLIES = 9
 """while the sessions take more than SESSIONS_BYTES_MAX, they keep only short replies in the state"""
 LEVEL_STEPS = 9
 """entries mark the steps of proxies, and each full replica keeps their replies"""
+LEVEL_BARE = 9
+"""a snapshot of an embedded log may lack the data, which its program keeps in its own files"""

@@ -25,7 +25,7 @@ class ValueReader:
         self.member = load_core("cython").LogMember(replay_config(meta))
         self.progress = Progress(self.member.members())
         self.promised = 0
-        self._snapshot: Moment | None = None
+        self.snapshot: Moment | None = None
         self._last_value = 0, 0  # its epoch and instance
 
     def highest(self) -> int:
@@ -40,7 +40,7 @@ class ValueReader:
 
     def begin_after(self, snapshot: Moment) -> Callable[[], bool]:
         """Take a snapshot before the replay; return the check that the log leads to it, for after."""
-        self._snapshot = snapshot
+        self.snapshot = snapshot
         self._resume()
         return lambda: self.fits_snapshot(snapshot.handle.instance, snapshot.handle.history)
 
@@ -80,5 +80,5 @@ class ValueReader:
                 self._last_value = header.epoch, instance
 
     def _resume(self) -> None:
-        if self._snapshot is not None and self.progress.is_at(self._snapshot):
-            self.progress.resume(self._snapshot)
+        if self.snapshot is not None and self.progress.is_at(self.snapshot):
+            self.progress.resume(self.snapshot)

@@ -51,6 +51,7 @@ class FoundLog(NamedTuple):
     has_map: bool = False  # its cell is in a cluster
     offset_ms: int = 0  # turns `time_ms` into a wall time
     extra: int = 0  # turns `instances` of an embedded log into the number that its program sees
+    bare: int = 0  # the number up to which only the files of its program have the values
 
     @property
     def rank(self) -> tuple[int, int, int]:
@@ -127,12 +128,12 @@ def _read_embedded_log(directory: Directory, files: LogFiles) -> FoundLog:
 
     best = reconstruct(directory, files, lambda: ValueReader(files.meta), load)
     _check_usable(directory, files, best)
-    reader, progress = best.replica, best.replica.progress
+    reader, progress, snapshot = best.replica, best.replica.progress, best.replica.snapshot
     newest, incarnation = reader.member.newest() or progress.opened, reader.member.incarnation()
     last_write = reader.commit_all(best.found.position)
     return _found(files, best, reader.member, newest, incarnation)._replace(
         time_ms=progress.written_ms, promised=max(reader.promised, newest), epoch=progress.recovery_epoch,
-        last_write=last_write, extra=progress.extra)
+        last_write=last_write, extra=progress.extra, bare=snapshot.number if snapshot and snapshot.is_bare else 0)
 
 
 def _check_usable(directory: Directory, files: LogFiles, best: Reconstruction[R]) -> None:

@@ -8,6 +8,7 @@ from pathlib import Path
 from typing import Any
 
 from ...disk.datadir import Identity
+from ...disk.progress import Position
 from ...disk.tools.embedded import is_embedded
 from ...disk.tools.recover import next_generation, recover_cell
 from ...disk.tools.survey import FoundLog, survey, survey_all
@@ -18,19 +19,40 @@ from .directories import log_name, named, opened, replayer
 
 
 def recover_directory(
-    path: Path, *, yes: bool, log: str | None = None, identity: Identity | None = None, is_witness: bool = False
+    path: Path, *, yes: bool, log: str | None = None, identity: Identity | None = None, is_witness: bool = False,
+    position: Position | None = None,
 ) -> tuple[FoundLog, dict[str, Any]]:
-    """Choose a log of a directory, and with `yes` recover it; return it with the report. Raises CommandFailed."""
+    """Choose a log of a directory, and with `yes` recover it; return it with the report. Raises CommandFailed.
+
+    `position` is that of the files in which the program of an embedded log keeps its state.
+    """
     with opened(path, changes=yes) as files:
         logs, unreadable = survey_all(files, replayer(is_witness), identity)
         if not logs:
             raise CommandFailed(str(unreadable[0][1]) if unreadable else f"{path}: it has no log entries")
         chosen = logs[0] if log is None else named(logs, log)
+        obstacle = _obstacle(chosen, position)
+        if yes and obstacle:
+            raise CommandFailed(f"{path}: {obstacle}")
         if yes:
             go_on(files, chosen, logs)
     others = [describe(other) for other in logs if other is not chosen]
     unusable = [{"log": log_name(prefix), "reason": str(error)} for prefix, error in unreadable]
-    return chosen, {**describe(chosen), "others": others, "unusable": unusable, "recovered": yes}
+    return chosen, {**describe(chosen), "others": others, "unusable": unusable, "recovered": yes} | (
+        {"obstacle": obstacle} if obstacle else {})
+
+
+def _obstacle(log: FoundLog, position: Position | None) -> str:
+    # Returns why no member could get the state after a recovery from this log.
+    if not log.bare:
+        return ""
+    if position is None:
+        return "its program keeps the state in its own files, so use `recover` of that program's Log, which checks them"
+    if position.number < log.bare:
+        return f"the log is trimmed up to instance {log.bare}, and the program's files end at {position.number}"
+    if position.instance > log.instances:
+        return f"the program's files have values beyond the log's end, up to instance {position.number}"
+    return ""
 
 
 def survey_left(directory: OsDirectory) -> FoundLog | None:

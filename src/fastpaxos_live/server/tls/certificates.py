@@ -7,15 +7,12 @@ from contextlib import suppress
 from pathlib import Path
 from typing import Any, NamedTuple
 
-import structlog
-
 from ...config.cell import CellConfig
 from ...config.secret import read_private
 from ...text import InputError
 from ...text.tls import CA, REPLICA_URI, authority_names, name_authorities, no_passphrase, replica_files, tls_reason
+from ..loggers import log
 from .session import Session
-
-log = structlog.get_logger()
 
 SETTING = "[cell] tls_dir"
 PUBLIC_SETTING = "[cell] tls_cert_file"

@@ -1,0 +1,134 @@
+"""Trims the log of a program that keeps its state in its own files, and saves that state when a peer needs it.
+
+A trim writes a *bare* snapshot, which has the moment but no data, once the program's files are durable that far. Peers
+only get *whole* ones. Such a one stays while it is fetched, and the next trim replaces it.
+"""
+
+from collections.abc import Callable, Collection
+from contextlib import suppress
+from functools import partial
+from math import inf
+
+from ..disk.progress import Moment, read_moment
+from ..disk.snapshots import BadSnapshot, snapshots
+from ..disk.transfer import Part
+from ..host.context import Context
+from ..host.exits import reason_of
+from ..host.runtime import sleep
+from ..host.snapshot_files import SnapshotFiles
+from ..host.throttle import URGENT
+from ..host.transfers import Transfers
+from ..spec.levels import LEVEL_BARE
+from .delivery import CUTS_KEPT, Delivery
+from .program import Program
+from .snapshots import Data, Reports, Saver, begun
+from .standings import Standings
+
+
+class Trimmer(Saver):
+    """The host's application for such a program."""
+
+    def __init__(
+        self,
+        context: Context,
+        files: SnapshotFiles,
+        transfers: Transfers,
+        delivery: Delivery,
+        program: Program,
+        standings: Standings,
+    ) -> None:
+        super().__init__(context, files, Reports())
+        self._pause_s = context.limits.snapshot_check_s
+        self._transfers = transfers
+        self._delivery = delivery
+        self._program = program
+        self._standings = standings
+        self._whole: dict[int, Moment] = {}  # by instance
+        self._bare = 0  # the instance of the newest bare snapshot
+        self._is_asked = False  # by a peer
+        self._saved_at = self._failed_at = -inf
+        transfers.offered = self._offered
+        transfers.on_none_offered = self._on_asked
+        self._look()
+
+    def _look(self) -> None:
+        # Healing and a full disk remove snapshots, too.
+        directory, cell_id = self._context.data_dir.directory, self._context.data_dir.meta.cell_id
+        whole = {}
+        for instance in snapshots(directory):
+            with suppress(BadSnapshot):
+                moment = self._whole.get(instance) or read_moment(directory, cell_id, instance, checks=lambda _: False)
+                if moment.is_bare:
+                    self._bare = max(self._bare, instance)
+                else:
+                    whole[instance] = moment
+        self._whole = whole
+
+    def _offered(self) -> Collection[int]:
+        return self._whole.keys()
+
+    def _on_asked(self, wanted: Part) -> None:
+        # Another one of the same moment would have the name of that which the peer has found damaged.
+        damaged = self._whole.get(wanted.size)
+        self._is_asked |= damaged is None or self._program.applied > damaged.number
+        self.wake()
+
+    async def _work(self) -> None:
+        context, limits = self._context, self._context.limits
+        if self._delivery.ahead is not None or context.now() < self._failed_at + limits.full_retry_s:
+            return
+        try:
+            if self._is_asked:
+                await self._save_whole()
+            elif not self._transfers.pinned() and context.now() >= self._saved_at + limits.pin_s:
+                await self._trim()
+        except Exception as error:  # also of `on_save`: a peer's need must not end the members that are well
+            self._failed_at = context.now()
+            context.log.warning("no snapshot was taken" if self._is_asked else "the log was not trimmed",
+                                reason=reason_of(error))  # fmt: skip
+        finally:
+            self._is_asked = self._is_asked and not self._transfers.is_preparing
+            self._transfers.is_preparing, self._files.urged = False, 0.0
+
+    async def _ask[T](self, work: Callable[[], T]) -> T:
+        job = self._program.ask(work)
+        try:
+            while not job.is_done:
+                await sleep(self._context.limits.poll_s)
+        finally:
+            job.is_wanted = False
+        return await job.result()
+
+    async def _save_whole(self) -> None:
+        def begin() -> tuple[Moment, Data]:  # in the program's thread
+            self._transfers.is_preparing = True  # not before: peers must turn away from a program that hangs
+            assert self._program.callbacks.on_save is not None
+            return self._program.moment(), begun(self._program.callbacks.on_save(), may_be_file=False)
+
+        moment, data = await self._ask(begin)
+        self._files.urged = URGENT
+        await self._files.save(moment.handle, partial(self._copy, moment, data))
+        self._whole[moment.handle.instance], self._saved_at = moment, self._context.now()
+        self._context.log.info("snapshot taken for a peer", instance=moment.number, size=self._files.size)
+
+    async def _trim(self) -> None:
+        if self._context.replica.levels().current < LEVEL_BARE:
+            return
+        await self._files.run(self._look)
+        if (moment := self._target()) is None:
+            return
+        await self._ask(lambda: None)
+        if self._is_asked or self._transfers.pinned():
+            return
+        self._whole = {}  # first, since the bare one may take the name of one
+        await self._files.save(moment.handle, partial(self._copy, moment._replace(is_bare=True), b""))
+        await self._files.keep_newest()
+
+    def _target(self) -> Moment | None:
+        # Returns the moment for a trim. It is never older than a snapshot, so that it replaces them all.
+        cuts = [cut.moment for cut in self._delivery.cuts if cut.moment.handle.instance > self._bare]
+        kept = inf if self._files.is_disk_full else self._standings.kept_by_all()
+        free = [*cuts[:-CUTS_KEPT], *(one for one in cuts if one.handle.instance <= kept)]
+        applied = [one for one in free if one.number <= self._program.applied]
+        target = max([*applied, *self._whole.values()], key=lambda one: one.number, default=None)
+        return target if target is not None and target.number <= self._program.applied else None
