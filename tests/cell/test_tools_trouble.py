@@ -22,7 +22,7 @@ from tests.redis_server.witness import redis_server
 from fastpaxos_live.cli.application import run
 from fastpaxos_live.disk.snapshots import Entry
 from fastpaxos_live.ops.files import unwinding
-from fastpaxos_live.ops.migrate.entries import Format, lines_of, parse_line
+from fastpaxos_live.ops.migrate.entries import DECODER, Format, entry_of, lines_of
 from fastpaxos_live.ops.migrate.write.keys import write
 from fastpaxos_live.ops.remote.retries import retried
 from fastpaxos_live.server.files import OsFile
@@ -356,5 +356,5 @@ def test_a_backup_of_a_full_disk(tmp_path: Path, capsys: Capture, lacking: str) 
         disks.strike(Fault(SNAPSHOTS, Call.WRITE, errno.ENOSPC))
         assert "replay" not in asked(capsys, "snapshot", address, code=1)
         assert run(["backup", address, str(backup)]) == 0 and "its memory instead" in capsys.readouterr().err
-    found = map(parse_line, asked(capsys, "export", backup).splitlines())
+    found = map(entry_of, map(DECODER.decode, asked(capsys, "export", backup).splitlines()))
     assert {entry.key.decode(): entry.value for entry in found} == keys

@@ -11,7 +11,7 @@ from fastpaxos_live.disk.datadir import Identity, open_data_dir
 from fastpaxos_live.disk.snapshots import Entry, entries_in, load_snapshot, snapshot_name
 from fastpaxos_live.disk.startup import start_up
 from fastpaxos_live.disk.tools.replay import Moment, differences, entries, replay_until, write_snapshot
-from fastpaxos_live.disk.tools.restore import restore_replica
+from fastpaxos_live.disk.tools.restore import fill, lock_empty
 from fastpaxos_live.interfaces import Replica
 from fastpaxos_live.sim.cell.disk import Disk
 from fastpaxos_live.spec.limits import SESSIONS_AT
@@ -94,9 +94,11 @@ def test_a_cell_that_begins_with_an_earlier_state(lived: tuple[str, Disk, dict[i
     new = {me: Disk(f"r{me}") for me in (1, 2, 3)}
     for me, each in new.items():
         identity = Identity(CELL_ID, "cell", me, f"r{me}")
-        restore_replica(
+        lock_empty(each)
+        fill(
             each, identity, {1: 11, 2: 12, 3: 13}, handle, lambda file: file.pwrite(snapshot, 0), 1 << 40,
             1 << 30, "always", SEGMENT)
+        each.close()
         each.power_cut(Random(me))
         data_dir = open_data_dir(each, identity, new=False, replicas=3, fsync="always", disk_id=99)
         settings = config(me, disk_id=10 + me)

@@ -22,11 +22,10 @@ import typer
 
 from ..config.environment import load_settings, named_replica
 from ..disk.names import META
-from ..disk.snapshots import cell_of
+from ..disk.snapshots import cell_of, time_of
 from ..disk.tools.replay import Moment
 from ..disk.tools.restore import Refused, Restore
 from ..disk.tools.slots import own_keys, share_of
-from ..disk.tools.walk import time_of
 from ..ops import feedback
 from ..ops.backup.cell_files import is_of_cluster
 from ..ops.backup.restore import Destination, check_options, restore_cell, restore_one, settings_of

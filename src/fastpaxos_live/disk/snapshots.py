@@ -498,6 +498,11 @@ def beside_users(file: Readable) -> Iterator[tuple[bytes, bytes]]:
         at, number = at + CHUNK_BYTES + length, number + 1
 
 
+def time_of(file: Readable) -> int:
+    """Return the wall time of a snapshot, in ms. Raises BadSnapshot, OSError."""
+    return shifted(handle_in(file, cell_of(file)).time_ms, offset_in(file))
+
+
 def offset_in(file: Readable) -> int:
     """Return the clock offset of a snapshot. Raises BadSnapshot, OSError."""
     try:

@@ -186,16 +186,6 @@ def lock_empty(directory: Directory) -> None:
         raise DataDirError(f"data directory {directory.path} is not empty, so it can't be formatted")
 
 
-def restore_replica(
-    directory: Directory, identity: Identity, disks: Mapping[int, int], handle: Handle, copy: Callable[[File], None],
-    generation: int, epoch: int, fsync: str, segment_bytes: int = SEGMENT_BYTES, own_epoch: int = 0,
-) -> None:
-    """Fill an empty or missing directory for a replica of the new cell; see `lock_empty` and `fill`."""
-    with closing(directory):
-        lock_empty(directory)
-        fill(directory, identity, disks, handle, copy, generation, epoch, fsync, segment_bytes, own_epoch)
-
-
 def fill(
     directory: Directory, identity: Identity, disks: Mapping[int, int], handle: Handle, copy: Callable[[File], None],
     generation: int, epoch: int, fsync: str, segment_bytes: int = SEGMENT_BYTES, own_epoch: int = 0,

@@ -6,13 +6,13 @@ may be stale or half-loaded. The map in the same snapshot tells them apart.
 
 from typing import NamedTuple
 
+from ...codec.chunks import entries_of
 from ...codec.slots import key_slot
 from ...spec.cluster import OWNER_SELF, PHASE_IDLE, SLOTS_OF_CLUSTER, ClusterRecord
-from ...spec.formats import packing
+from ...spec.formats import SECTION_ENTRIES, packing
 from ...spec.limits import DATABASES_MAX
 from ..files import Readable
-from ..snapshots import BadSnapshot, Handle, beside_users, keys_in
-from .walk import walk
+from ..snapshots import OF_DATABASES, BadSnapshot, Handle, beside_users, cell_of, keys_in, read_chunks
 
 MAP_KEY, RECORD_KEY = b"map", b"cluster"  # beside the table of users
 _RECORD = packing(ClusterRecord)
@@ -53,6 +53,11 @@ def own_keys(file: Readable, handle: Handle) -> int:
     if (share := share_of(file)).phase == PHASE_IDLE:
         return keys_in(file, handle)
     try:
-        return sum(database < DATABASES_MAX and share.has(database, entry.key) for database, entry, _ in walk(file))
+        return sum(
+            not entry.is_piece and not 0 < entry.deadline <= handle.time_ms and share.has(chunk.database, entry.key)
+            for chunk in read_chunks(file, cell_of(file), handle, OF_DATABASES)
+            if chunk.section == SECTION_ENTRIES and chunk.database < DATABASES_MAX
+            for entry in entries_of(chunk.payload, chunk.records, chunk.version)
+        )
     except ValueError as error:
         raise BadSnapshot(str(error)) from None

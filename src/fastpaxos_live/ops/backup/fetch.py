@@ -14,10 +14,9 @@ from ...client.login import Login, status_text
 from ...config.durable import sync
 from ...disk.datadir import META
 from ...disk.files import EXHAUSTED, UNFINISHED
-from ...disk.snapshots import BadSnapshot, Handle, snapshot_name
+from ...disk.snapshots import BadSnapshot, Handle, snapshot_name, time_of
 from ...disk.tools.backup import OtherCell, check_download
 from ...disk.tools.slots import own_keys, share_of
-from ...disk.tools.walk import time_of
 from ...host.cluster.plans import claims
 from ...host.cluster.state import Map
 from ...server.files import OsDirectory

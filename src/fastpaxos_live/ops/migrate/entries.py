@@ -90,15 +90,6 @@ def _base64(data: bytes) -> str:
     return b64encode(data).decode()
 
 
-def parse_line(line: str) -> Entry | Compound:
-    """Return the key that a line of JSON describes. Raises ValueError, with a reason for the user."""
-    try:
-        fields = DECODER.decode(line)
-    except (ValueError, RecursionError):
-        raise ValueError("this is not JSON") from None
-    return entry_of(fields)
-
-
 def entry_of(fields: Any) -> Entry | Compound:
     """Return the key that a record describes; its numbers are text. Raises ValueError, with a reason for the user."""
     if not isinstance(fields, dict):

@@ -3,8 +3,7 @@
 from collections.abc import Iterator
 from functools import cache
 
-from ...disk.snapshots import Entry
-from ...disk.tools.walk import time_of
+from ...disk.snapshots import Entry, time_of
 from .. import feedback
 from ..files import ReadFile
 from .batch import Batch

@@ -15,11 +15,10 @@ from ...codec.rdb_read import ID_BYTES, RDB_STREAM_2, RDB_TIMED_HASH
 from ...codec.rdb_write import KINDS, RDB_VERSION_TIMED, packed_group, packed_id, time
 from ...codec.streams_fields import texts_of
 from ...disk.files import Readable
-from ...disk.snapshots import BadSnapshot
+from ...disk.snapshots import BadSnapshot, time_of
 from ...disk.tools.crc64 import extend
 from ...disk.tools.dumps._dumps import Batch, members_to_dump, records_in, to_dump, to_node
 from ...disk.tools.dumps.snapshot import Pieces, Single, batches_in, stream_items
-from ...disk.tools.walk import time_of
 from ...scripts.catalog import holds_libraries, unpack
 from ...spec.collections import TREE_EXTRA, TREE_MAIN, TYPE_HASH, TYPE_STREAM
 from ...spec.limits import DATABASES_MAX

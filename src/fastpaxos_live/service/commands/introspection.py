@@ -8,15 +8,13 @@ from ...codec.integer import parse_integer
 from ...codec.ops import op_decode
 from ...codec.users import demand_of
 from ...cores import load_core
-from ...spec.commands import COMMANDS, GROUP_CATEGORIES, Command
+from ...spec.commands import COMMANDS, Command
 from ...spec.rights import KEY_READ, KEY_WRITE
 from ...spec.syntax import Argument, parse
 from ..arguments import SYNTAX, Args, matcher, option, text
 from ..lookup import lookup
 from ..reply import CommandError, Encoded, Members, Simple, encode
 from ..request import Request
-
-CATEGORIES = GROUP_CATEGORIES
 
 WITHOUT_ARGUMENTS = ("debug", "quit")  # Redis documents no arguments for these, although they take some
 _VARIED = {  # the flags of a key, by the rights that the options ask for
@@ -46,7 +44,7 @@ def command_list(request: Request) -> object:
             return []
         case b"ACLCAT":
             category = "@" + text(options[2].lower())
-            return [command.name for command in commands if category in acl(command)]
+            return [command.name for command in commands if category in command.categories()]
         case b"PATTERN":
             matches = matcher(options[2])
             return [command.name for command in commands if matches(command.name.encode())]
@@ -109,11 +107,6 @@ def operation_of(request: Sequence[bytes]) -> bytes:
     return operation
 
 
-def acl(command: Command) -> list[str]:
-    """Return the ACL categories that Redis gives to this command."""
-    return command.categories()
-
-
 def array(entries: Iterable[bytes]) -> Encoded:
     """Return an array of replies that are encoded already."""
     found = list(entries)
@@ -150,7 +143,7 @@ def describe(command: Command) -> list[object]:
         first,
         last,
         step,
-        frozenset(Simple(category) for category in acl(command)),
+        frozenset(Simple(category) for category in command.categories()),
         Members(command.tips.split()),
         Members(key_specifications(command) if command.key_flags else []),
         [describe(sub) for sub in command.subcommands] or Members(),  # as in Redis

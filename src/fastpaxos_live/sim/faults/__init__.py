@@ -18,9 +18,10 @@
   timeouts over each link, and seconds on each disk. Only a kill may then cause an election.
 * Connections end by CLIENT KILL, and in every other run replicas let their clients go as for Sentinel mode. Input at a
   closed socket resets the connection, which loses its unread replies.
-"""
 
-from typing import NamedTuple
+No replica can detect two kinds of damage, so they are never injected: a disk is rolled back while all that know more of
+it are down (as in etcd issue 13509), or two processes run on copies of one directory, and no replica meets both.
+"""
 
 from .bootstrap import KINDS as BOOTSTRAP
 from .context import Fault
@@ -49,25 +50,3 @@ KINDS: dict[str, Fault] = {
 }
 KINDS |= {fault.__name__: fault for fault in (*HAND_OVER, *SETTINGS, *ZEROES, *LYING_DISK)}
 DAMAGE = tuple(fault.__name__ for fault in DAMAGING)
-
-
-class Unhandled(NamedTuple):
-    """Damage that no replica can detect, and that is therefore never injected."""
-
-    damage: str
-    effect: str
-    why: str
-
-
-UNHANDLED = {
-    "unseen_old_disk": Unhandled(
-        "a disk is rolled back to an earlier state, and all that know more of it are down",
-        "the replica goes on from there and has forgotten what came later",
-        "only others can know; the first restored copy of etcd issue 13509 goes unnoticed for the same reason",
-    ),
-    "unseen_copy": Unhandled(
-        "two processes run on copies of one directory, and no replica meets both",
-        "each counts as the same replica, so two majorities need not overlap",
-        "no message leads from one side to the other",
-    ),
-}

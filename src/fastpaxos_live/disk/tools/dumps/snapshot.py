@@ -14,9 +14,8 @@ from ....spec.collections import TREE_MAIN, TYPE_STREAM
 from ....spec.formats import CHUNK_BYTES, ENTRY_BYTES, ENTRY_BYTES_1, ENTRY_FORM_AT, FORM_COLLECTION, SECTION_ENTRIES
 from ....spec.limits import DATABASES_MAX, REQUEST_SLACK
 from ...files import Readable
-from ...snapshots import OF_DATABASES, Chunk, cell_of, handle_in, offset_in, read_chunk, read_chunks
+from ...snapshots import OF_DATABASES, Chunk, cell_of, handle_in, offset_in, read_chunk, read_chunks, time_of
 from ..slots import Share, share_of
-from ..walk import time_of
 from ._dumps import Batch, from_chunk, records_in, runs_of
 
 SHORT_BYTES = REQUEST_SLACK // 4  # of a collection that goes into a batch

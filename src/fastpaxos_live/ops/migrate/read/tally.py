@@ -19,7 +19,6 @@ from .extras import Extras
 DEADLINE_MIN = 10**12  # ms since 1970: September 2001. In seconds it is 30,000 years ahead, as a duration 31 years
 PASSED = "deadline has passed"
 TOO_LONG = "longer than the cell allows"
-FIELDS_EXPIRE = "with fields that expire"
 STRING = "string"
 MODULE = "module"  # the type of a module's value in a file
 NAMED_MAX = 20  # keys, for each reason
