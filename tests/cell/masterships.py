@@ -26,8 +26,8 @@ from multiprocessing.connection import Connection as Pipe
 from pathlib import Path
 
 import uvloop
-from bench.load.noise import beside, witness
 from bench.systems.relay import Link, LinkedCell
+from tests.kit.stalls import beside, witness
 
 from fastpaxos_live.config.cell import Lease
 from fastpaxos_live.spec.formats import HEADER_BYTES, HEARTBEAT
