@@ -10,6 +10,7 @@ from math import exp, log
 from statistics import fmean
 
 import pytest
+from bench.load.real import Counts, compared
 from bench.load.redis_benchmark import Shape
 from bench.load.workload import plain
 from bench.report import kinds, screen, sweep_text, withholding
@@ -30,7 +31,19 @@ GRIDS = {
     "kept": at_rate(3000),
     "few clients": at_rate(3000, 3),
     "overlap": at_rate(9000, 3, overlap=True),
+    "another limit": replace(PEAK, shapes=[Shape(64, 32)], fsync=["always"], batch_requests=[1000], ladders=0),
+    **dict.fromkeys(("pauses", "crowded", "unclear"), at_rate(5000, 200)),
 }
+SLOW = {"slow_requests": 900, "p99_ms": 2, "watched_ms": 1000}  # no write under "always" keeps that aim
+PAUSES = SLOW | {"paused_requests": 800, "pauses": 7, "paused_ms": 200, "longest_pause_ms": 31, "stolen_ms": 60}
+CELLS = {
+    "another limit": {"best_requests": 1000},
+    "pauses": PAUSES,
+    "crowded": PAUSES | {"crowded_ms": 200},
+    "unclear": SLOW | {"crowded_ms": 380},
+}
+REAL = Counts(10, 1000, 1000, 10**6, 10**7, 800, 200, 500, 10**6)
+REPLAYS = {"quiet": REAL, "kept": replace(REAL, bytes_out=10**5, hits=1000, misses=0)}
 RUNS = [(name, rounds, noise) for name in GRIDS for rounds, noise in ((2, 0.5), (1, 0.1), (4, 0.02), (9, 0.3))]
 
 
@@ -52,13 +65,17 @@ class Reader:
     """The tables of a report, each a list of rows by their headings."""
 
     def __init__(self, result):
-        parts = [*sweep_text.tables(result, explains=False)]
+        parts = [
+            *sweep_text.tables(
+                result,
+            )
+        ]
         self.notes = [part for part in parts if isinstance(part, str)]
         lines = {part.title: part.lines() for part in parts if isinstance(part, Table) and not part.prose}
         self.tables = {
             title: [dict(zip(head, row, strict=True)) for row in rows] for title, (head, *rows) in lines.items()
         }
-        self.lines = lines
+        self.lines, self.advised = lines, "always, 1 MiB"
         self.ratios = self.table("The ratios in the advice") or []
 
     def table(self, pattern):
@@ -96,9 +113,9 @@ class Reader:
         return [row for row in self.ratios if row["setting"].startswith(f"{policy},") and policy not in row["against"]]
 
     def check(self, sentence):
+        print(sentence)
         [(check, found)] = [(check, found) for one, check in CLAIMS.items() if (found := re.fullmatch(one, sentence))]
         check(self, *found.groups())
-        return check
 
 
 @claim(r"Keep the default batch limit of 1 MiB, since no other setting is clearly better(?:: at (.*?), its nearest "
@@ -146,7 +163,7 @@ def risks(reader, why):
 
 @claim(r"With these settings, the load (.*) reaches # requests/s and (?:a (p99|median latency) of # ms|too few .*)\.")
 def reaches(reader, load, rate, figure, ms):
-    row = reader.row(load, "always, 1 MiB")
+    row = reader.row(load, reader.advised)
     assert is_near(rate, number(row["requests/s"])) and (row["p99 ms"] == "-") == (figure != "p99")
     assert not figure or is_near(ms, number(row[TIMES[COLUMNS[figure]]]))
 
@@ -154,7 +171,7 @@ def reaches(reader, load, rate, figure, ms):
 @claim(r"The highest offered rate that kept a p99 of 10 ms: (.*)\.")
 def highest(reader, text):
     said = re.findall(rf'(none|{NUMBER}/s) under "(.*?)"(?: \((.*?)\))?', text)
-    assert len(said) == 3
+    assert len(said) == len({row["fsync"] for row in reader.table("at offered rates")})
     for rate, policy, remark in said:
         rows = [row for row in reader.table("at offered rates") if row["fsync"] == policy]
         kept = [f"{row['offered/s']}/s" for row in rows if row["kept"] == "yes"]
@@ -167,7 +184,7 @@ def highest(reader, text):
 
 @claim(
     r'(?:(Yes|No|Unknown): )?"(\S+)" (keeps|misses|may keep) '
-    r"(?:that aim|# requests/s with a p99 of 10 ms, at .*?): (.*)\."
+    r"(?:that aim|# requests/s with a p99 of (?:2|10) ms, at .*?): (.*)\."
 )
 def aim(reader, word, policy, verb, rate, evidence):
     rows = [row for row in reader.table(rf"^The aim: {rate or ''}") if row["fsync"] == policy]
@@ -246,9 +263,55 @@ def few_samples(reader):
     assert any(cell == "-" for row in reader.table("compiled core, ") for cell in row.values())
 
 
+@claim(r"Use a batch limit of (.*?): at (.*?) it has (.*)\.")
+def change(reader, limit, load, spans):
+    [ratio] = [row for row in reader.ratios if row["setting"] == f"always, {limit.replace(' and', ',')}"]
+    reader.check_span(spans, [ratio])
+    assert (ratio["load"], ratio["against"]) == (load, "always, 1 MiB") and number(ratio["rate"]) >= 1.25
+    reader.advised = ratio["setting"]
+
+
+@claim(r'Use "always": if a majority of the machines crash together, "always" loses nothing\.')
+def one_policy(reader):
+    assert all(row["fsync, batch limit"].startswith("always") for row in reader.table("compiled core, "))
+
+
+@claim(r'At #/s under "(\S+)", (this machine is to blame for|the cause is unclear, since|(?=\d))(.*)')
+def machine(reader, rate, policy, verdict, text):
+    cells = dict(reader.lines[f'The miss at {rate}/s under "{policy}"'])
+    assert (number(cells["of these, next to a pause"]) >= 50) != ("unclear" in verdict)
+    for pattern, name in {
+        "#% of the slow": "of these, next to a pause",
+        "# times and": "pauses of the machine",
+        "up to # ms": "the longest one, ms",
+        "hypervisor took # ms": "taken by the hypervisor, ms",
+        "no free processor for #%": "time without a free processor",
+    }.items():
+        if found := re.search(pattern.replace("#", f"({NUMBER})"), text):
+            assert number(found[1]) == number(cells[name])
+            text = text.replace(found[0], "")
+    assert not re.search(r"\d", text) and ("time without a free processor" in cells) != ("to blame" in verdict)
+
+
+@claim(r"(?:The replay is like the real traffic|Uncertain: the replay is (\w+) than .*?, with (.*?)\. So .*)\.")
+def replay(reader, direction, differences):
+    _, *lines = reader.lines["The captured traffic and its replay"]
+    assert "requests/s" not in [line[0] for line in lines], "that window's rate is not the sweep's"
+    unlike = [line for line in lines if line[-1] and direction in (None, line[-1])]
+    assert len(unlike) == len(differences.split(" and ") if direction else ())
+    assert {*map(number, re.findall(NUMBER, differences or ""))} <= {number(one) for of in unlike for one in of[1:4]}
+
+
+@claim(r"The control differed from an equal setting, .*")
+def control(reader):
+    [note] = [note for note in reader.notes if note.startswith("control: ")]
+    assert any(abs(log(float(ratio))) >= log(1.05) for ratio in re.findall(r"\d\.\d\d", note))
+
+
 @cache
 def result_of(name, rounds, noise):
-    withholding.mark(result := swept(GRIDS[name], rounds, rounds=rounds, noise=noise))
+    withholding.mark(result := swept(GRIDS[name], rounds, rounds=rounds, noise=noise, **CELLS.get(name, {})))
+    result |= {"likeness": compared(REAL, REPLAYS[name])} if name in REPLAYS else {}
     return result
 
 
@@ -257,7 +320,6 @@ def result_of(name, rounds, noise):
 def test_each_figure_and_each_claim_follows_from_the_tables(name, rounds, noise):
     reader = Reader(result := result_of(name, rounds, noise))
     for sentence in kinds.advice_sentences(result):
-        print(sentence)
         reader.check(sentence)
     for ratio in reader.ratios:
         for column in COLUMNS.values():

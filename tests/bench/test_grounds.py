@@ -45,14 +45,17 @@ class Model:
 
     pauses = {}
 
-    def __init__(self, seed, read_ms=0.4, noise=0.1):
+    def __init__(self, seed, read_ms=0.4, noise=0.1, best_requests=None, **more):
+        """Batches with the limit `best_requests` are twice as fast. `more` are figures of each window."""
+        self._best_requests, self._more = best_requests, more
         self._random, self._read_ms, self._noise = np.random.default_rng(seed), read_ms, noise
 
     def take(self, point, seconds):
         load, noise = point.load, self._random.lognormal(0, self._noise)
         write_ms = (7 if point.setting.fsync == "always" else 0.7) * noise
         under_way = min(load.requests_under_way, point.setting.batch_requests or 1e9)
-        rps = min(90_000 * noise, 1000 * under_way / write_ms, load.rate or 1e9)
+        boost = 2 if point.setting.batch_requests == self._best_requests else 1
+        rps = min(boost * 90_000 * noise, 1000 * under_way / write_ms, load.rate or 1e9)
         requests = load.as_workload().requests
         counts = np.zeros((len(requests), len(LOWEST_NS)), np.uint64)
         for row, request in zip(counts, requests, strict=True):
@@ -64,13 +67,14 @@ class Model:
         found = Measured(LOWEST_NS, counts, [10**12] * len(requests), seconds, 0.1, 0, "", 0, 0, 0, served=served)
         more = {"mean_ms": found.mean_ms, "batch_operations": min(under_way, 1 + rps * write_ms / 1000)}
         more |= {"reads": int(counts[1:].sum()), "slow_requests": 47, "paused_requests": 3}
-        return found.figures() | more, found
+        return found.figures() | more | self._more, found
 
 
-def swept(grid, seed=0, p99_ms=10, rounds=6, noise=0.1):
+def swept(grid, seed=0, p99_ms=10, rounds=6, noise=0.1, **more):
     run = sweep._Sweep(grid, rounds, 0.25, sweep.Offers((), p99_ms), {"delay_ms": 0.0})
     with measuring.Steps(0, Console(file=io.StringIO())) as step:
-        run.measure(Model(seed, noise=noise), "compiled", float("inf"), step, lambda: Model(seed + 1, 0.1, noise))
+        cell = Model(seed, noise=noise, **more)
+        run.measure(cell, "compiled", float("inf"), step, lambda: Model(seed + 1, 0.1, noise))
     return run.result(results.Facts(Counter(), "", ""))
 
 
