@@ -352,3 +352,8 @@ def test_the_scan_of_ycsb_returns_its_records(guarded, sender):
     sender.prepare(preset)
     records = guarded.client(1).eval(scan.script, 2, "p:bench:index", f"p:bench:user:{3:012}", f"{3:012}", 4)
     assert [len(record) for record in records] == [20] * 4
+
+
+def test_subscribers_need_messages():
+    with pytest.raises(InputError, match="line 3: `subscribers` needs a `command` with PUBLISH"):
+        workload_file.parse('[[request]]\ncommand = "GET k"\nsubscribers = 2\n', "file")

@@ -9,9 +9,10 @@ from collections import Counter
 import pytest
 
 from fastpaxos_live.cli.application import run
+from fastpaxos_live.client import Client
 from fastpaxos_live.ops.profile.counters import read
 from fastpaxos_live.server.admin.profile import difference
-from fastpaxos_live.testing import HOST, LONG_LEASE, Cell, Connection, request, wait_until
+from fastpaxos_live.testing import HOST, LONG_LEASE, Cell, Connection, connect, request, wait_until
 
 SPIN = "local n = 0 for i = 1, tonumber(ARGV[1]) do n = n + i end return redis.call('SET', 'sum', n)"
 
@@ -66,6 +67,21 @@ def test_a_transaction_is_charged_to_the_command_that_did_the_work(cell, command
     transaction = cell.client(1).pipeline().incr("before").execute_command(*command).incr("after")
     shares = shares_during(cell, transaction.execute)
     assert shares[operation] > shares["exec"] + shares["incrby"], shares
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("way", ["Client", "proxy"])
+def test_master_and_follower_name_the_command_on_each_way_in(tmp_path, way):
+    def has_names():
+        client.hincrby("hash", "field")  # some of these are in rounds that time everything
+        rows = [difference(first, read(admin))["commands"] for admin, first in firsts.items()]
+        return all(any(row["command"] == "hincrby" for row in of) for of in rows)
+
+    with Cell(tmp_path, lease=LONG_LEASE, fsync="never") as cell:
+        with Client(cell.addresses()) if way == "Client" else connect(cell.start_proxy()) as client:
+            cell.wait_ready()
+            firsts = {admin: read(admin) for admin in (f"{HOST}:{port}" for port in cell.admin_ports.values())}
+            wait_until(has_names, "the command in all profiles")
 
 
 def test_each_script_and_function_has_its_own_row(cell):
