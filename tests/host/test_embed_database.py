@@ -1,7 +1,9 @@
 """The example's SQLite, slow callbacks, and what a member shares with the server: real files, sockets and threads."""
 
+import os
 import runpy
 import shutil
+import signal
 import socket
 import sqlite3
 import subprocess
@@ -10,7 +12,7 @@ from concurrent.futures import ThreadPoolExecutor, wait
 from contextlib import ExitStack
 from dataclasses import replace
 from functools import partial
-from threading import Event
+from threading import Event, get_ident
 
 import pytest
 from tests.host.test_embed_service import master_of, start, stop  # noqa: F401
@@ -98,6 +100,53 @@ def test_a_trimmed_log_is_recovered_only_with_the_files_that_fit(tmp_path, open_
     assert a.read("SELECT count(*) FROM notes") == [(rows + 1,)]
 
 
+def test_no_log_is_founded_beside_files_with_a_position(tmp_path, open_, caplog):
+    three = [open_(name, new="auto") for name in "abc"]
+    three[0].write("add", "key", "value").result(WAIT_S)
+    stop(*(one.log for one in three))
+    for path in [*(tmp_path / name for name in "abc"), *tmp_path.glob("[bc].db*")]:
+        (shutil.rmtree if path.is_dir() else os.unlink)(path)
+    caplog.set_level("INFO", "fastpaxos_live")
+    caplog.clear()
+    three = [open_(name, new="auto") for name in "abc"]
+    refused = three[1].write("add", "into", "an empty log")
+    wait_until(lambda: "has no data, and waits for a" in caplog.text, "the others to wait")
+    assert "no log is founded" in caplog.text
+    assert not wait([refused], 2).done and not three[0].log.ended.done()
+
+
+def test_ctrl_c_waits_for_the_end_of_a_callback(tmp_path):
+    steps = []
+
+    def apply(*_):
+        os.kill(os.getpid(), signal.SIGINT)
+        steps.extend(range(2))
+
+    log = embed.Log(addresses("a"), "a", tmp_path, apply, cell=5, new=True)
+    log.submit(b"value")
+    with pytest.raises(KeyboardInterrupt):
+        log.run()
+    assert steps == [0, 1] and signal.getsignal(signal.SIGINT) is signal.default_int_handler
+
+
+def test_a_stop_before_the_start_lets_the_replay_end(tmp_path, start, monkeypatch):  # noqa: F811
+    members, seen = addresses("a"), []
+    log = start(members, "a", new=True)
+    for _ in range(5):
+        log.submit(b"value").result(WAIT_S)
+    stop(log)
+    monkeypatch.setattr(program, "LAST_NS", 0)
+
+    def apply(*value):
+        wait_until(lambda: log._member._has_ended, "the member's end")
+        seen.append(value)
+
+    log = embed.Log(members, "a", tmp_path / "a", apply, cell=5)
+    log.stop()
+    log.run()
+    assert len(seen) >= 4  # the log may not know that the last one is chosen
+
+
 @pytest.mark.parametrize(
     ("stored", "error", "said"),
     [(b"", RuntimeError, "must store"), (None, TypeError, "not NoneType"), (bytes(40), embed.WrongState, "damaged")],
@@ -182,12 +231,14 @@ def test_a_snapshot_comes_from_a_generator(start):  # noqa: F811
 
     def apply(instance, value):
         taken.extend([log.snapshot().taken(text for text in ["text"]), log.snapshot().taken(parts())])
-        state[:] = [b"new"]
+        state[:], own = [b"new"], get_ident()
+        taken[1].add_done_callback(lambda _: state.append(own == get_ident()))
 
     log = start(members, "a", apply, on_snapshot=print, new=True)
     log.submit(b"value").result(WAIT_S)
     assert isinstance(taken[0].exception(WAIT_S), TypeError) and taken[1].result(WAIT_S) is None
     stop(log)
+    assert state == [b"new", True]
     start(members, "a", on_snapshot=lambda _, data: loaded.append(data.read())).barrier().result(WAIT_S)
     assert loaded == [b"old" + b"x" * 300_000 + b"end"]
 

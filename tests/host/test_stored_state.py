@@ -11,7 +11,7 @@ from fastpaxos_live.embed import delivery, program, trims
 @pytest.fixture(autouse=True)
 def short_cuts(monkeypatch):
     monkeypatch.setattr(delivery, "CUT_BYTES", 2000)
-    monkeypatch.setattr(trims, "CUTS_KEPT", 30)
+    monkeypatch.setattr(trims, "KEPT_BYTES", 70_000)
 
 
 def trimmed(seed=0, core="cython"):
@@ -97,6 +97,28 @@ def test_a_wiped_member_gets_a_snapshot_and_loads_it_if_it_needs_it(keeps_files)
     cell.agree()
     assert (cell.counts["save"], cell.counts["load"]) == (1, not keeps_files)
     cell.fill(2, 20)
+    cell.agree()
+
+
+def test_a_member_whose_save_fails_leaves_it_to_another():
+    cell = trimmed()
+    cell.machines[1].fails_saving = True
+    cell.wipe(3)
+    cell.boot(3)
+    cell.agree()
+    assert cell.counts["no snapshot was taken"] == 1 and cell.counts["save"] == 2
+
+
+def test_files_are_never_ahead_of_the_own_log():
+    """So the only survivor can be recovered."""
+    cell = trimmed()
+    cell.agree()
+    master, slow = cell.master(), cell.others(cell.master())[0]
+    before, cell.held = cell.machines[slow].state, {slow}
+    cell.fill(master, 3)
+    cell.run(200_000)
+    assert cell.replicas[slow].chosen() == cell.replicas[master].chosen() and cell.machines[slow].state == before
+    cell.held = set()
     cell.agree()
 
 

@@ -34,7 +34,7 @@ class Program:
         self.slice_ns = FOREVER  # 0: one value in each turn
 
     def work(self) -> None:
-        while self.backlog.is_busy():
+        while self.backlog.is_ready():
             self.backlog.step(self.slice_ns)
             if not self.slice_ns:
                 return

@@ -55,7 +55,7 @@ class Machine:
         self.boots, self.is_new, self.runtime, self.program = 0, True, None, None
         self.steps_left, self.loses_power, self.steps = None, False, []  # until it dies
         self.pace = 1.0  # the chance that the program does a step in a turn
-        self.error = None
+        self.error, self.fails_saving = None, False
         self.paused_until = self.stalled_until = self.disk_hangs_until = 0
 
     # --- what the simulator's runtime needs of a process
@@ -105,6 +105,8 @@ class Machine:
         self.step("save")
         data = pickle.dumps(self.state.values)
         yield b""
+        if self.fails_saving:
+            raise OSError("no space")
         yield from (data[at : at + 1000] for at in range(0, len(data), 1000))
 
     def on_snapshot(self, number, data):
@@ -114,7 +116,7 @@ class Machine:
         self.step("loaded")
 
     def work(self):
-        while self.program.is_busy() and self.cell.random.random() < self.pace:
+        while self.program.is_ready() and self.cell.random.random() < self.pace:
             self.program.step(FOREVER)
 
     def begin(self):

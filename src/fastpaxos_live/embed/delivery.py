@@ -19,7 +19,7 @@ from .submissions import Submissions
 
 CUT_BYTES = 1 << 20  # of log between two cuts
 ENTRY_BYTES = 128  # that an entry takes in the log besides its value, roughly
-CUTS_KEPT = 1024  # for peers that lag or are down
+CUTS_MAX = 2048  # more than the log that is kept for peers has
 
 _REBUILD = "bring the right files, or remove them and this member's directory, so that it rebuilds from the others"
 
@@ -29,6 +29,7 @@ class Cut(NamedTuple):
 
     moment: Moment
     position: int  # a write group after this place in the log has a commit index that reaches the moment
+    size: int  # of all entries up to there, in this run of the member
 
 
 class Delivery:
@@ -49,8 +50,8 @@ class Delivery:
         """Go on with this member, whose log comes out from the beginning."""
         self._member = member
         self._snapshot: tuple[Moment, Callable[[], BinaryIO]] | None = None  # the values in it are left out
-        self._uncut_bytes = 0
-        self.cuts: deque[Cut] = deque(maxlen=2 * CUTS_KEPT)
+        self.size = self._cut_size = 0  # as in `Cut`, now and at the last one
+        self.cuts: deque[Cut] = deque(maxlen=CUTS_MAX)
         self.progress = Progress(member.members())
 
     def needs(self, snapshot: Moment) -> bool:
@@ -67,10 +68,20 @@ class Delivery:
         self._snapshot = snapshot, open
         self._look_for(snapshot, open)
 
-    def go_on(self) -> None:
-        """Hand the program what is chosen. Raises WrongState."""
+    def go_on(self) -> bool:
+        """Hand the program what is chosen; return whether some of that waits for the own disk. Raises WrongState."""
+        member, program = self._member, self._program
+        for instance, value in member.drain_values():
+            self._open(instance, value)
+        while program.limit < min(self._handed, self.progress.instance) and member.keeps(program.limit + 1):
+            program.allow(program.limit + 1)
+        return program.limit < self._handed
+
+    def replay(self) -> None:
+        """Hand the program what has come from the disk. Raises WrongState."""
         for instance, value in self._member.drain_values():
             self._open(instance, value)
+        self._program.allow(self._handed)
 
     def reached(self, instance: int) -> int | None:
         """Return the instance that a barrier gives whose answer is this entry; None: the log has not got there.
@@ -105,10 +116,10 @@ class Delivery:
             submissions.has_timestamp = True
 
     def _note_cut(self, size: int) -> None:
-        self._uncut_bytes += ENTRY_BYTES + size
-        if self._uncut_bytes >= CUT_BYTES:
-            self._uncut_bytes = 0
-            self.cuts.append(Cut(self.progress.now(), self._member.appended_position()))
+        self.size += ENTRY_BYTES + size
+        if self.size >= self._cut_size + CUT_BYTES:
+            self._cut_size = self.size
+            self.cuts.append(Cut(self.progress.now(), self._member.appended_position(), self.size))
 
     def _take(self, instance: int, value: bytes, origin: Origin) -> None:
         submissions, results = self._submissions, []
@@ -140,6 +151,7 @@ class Delivery:
         self._check()
         while values.left and progress.instance + progress.extra - values.left < ahead.number:
             values.deliver(ignore, 0)
+        self._program.allow(progress.instance)
         self._program.begin_at(moment := progress.now(values.rest()), values)
         self._hand(values, None, len(moment.rest))
 
@@ -179,5 +191,6 @@ class Delivery:
         data, results = open(), self._submissions.finish(progress.ticket(self._session))
         skipped = len(results) - self._values(snapshot.rest, 0).left * (progress.last_session() == self._session)
         values = self._values(snapshot.rest, 0, results[skipped:])
+        self._program.allow(progress.instance)
         self._program.load(progress.now(snapshot.rest), values, data, results[:skipped])
         self._hand(values, None, len(snapshot.rest))

@@ -43,7 +43,7 @@ class Driven:
 
     def _fits(self, snapshot: Moment) -> bool:
         fits = self.member.fits_snapshot(snapshot.handle.instance, snapshot.handle.history)
-        self._delivery.go_on()  # the log may have learned only now that its last values are chosen
+        self._delivery.replay()  # the log may have learned only now that its last values are chosen
         return fits
 
     def newest(self) -> int:
@@ -51,7 +51,7 @@ class Driven:
 
     def feed_log(self, data: bytes) -> int:
         consumed = self.member.feed_log(data)
-        self._delivery.go_on()
+        self._delivery.replay()
         self._wait_for_room()
         return consumed
 
@@ -66,7 +66,7 @@ class Driven:
             if not self.member.fits_snapshot(ahead.instance, ahead.history) and self.member.delivered() > before:
                 session.trusts_position = False
                 return False
-            self._delivery.go_on()
+            self._delivery.replay()
         return True
 
     def attach(self, host: Host, reports: Reports) -> tuple[Saver, Standings]:
@@ -76,7 +76,7 @@ class Driven:
         self.session.on_standing = standings.hear
         context.spawn(standings.run)
         if program.callbacks.on_sync is None:
-            return Saver(context, host.files, reports), standings
+            return Saver(context, host.files, reports, program.post), standings
         return Trimmer(context, host.files, host.transfers, self._delivery, program, standings), standings
 
     def status(self) -> dict[str, Any]:

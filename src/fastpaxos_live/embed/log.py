@@ -1,12 +1,13 @@
 """A program's interface to its member of a log."""
 
-from collections.abc import Callable, Generator, Iterable, Mapping, Sequence
+import signal
+from collections.abc import Callable, Generator, Iterable, Iterator, Mapping, Sequence
 from concurrent.futures import Future
-from contextlib import closing
+from contextlib import closing, contextmanager
 from dataclasses import dataclass, field
 from functools import partial
 from pathlib import Path
-from threading import Lock, Thread, get_ident
+from threading import Lock, Thread, get_ident, main_thread
 from typing import Any, BinaryIO, Literal
 
 from ..config.cell import parse_address
@@ -45,6 +46,29 @@ class Status:
     lag: int = field(default=0, compare=False)  # instances that another member has, and this program has not applied
     peers: Mapping[str, int | None] = field(default_factory=dict, compare=False)  # their lags; None: unknown
     is_catching_up: bool = field(default=True, compare=False)
+
+
+@contextmanager
+def _between_callbacks(end: Callable[[], None]) -> Iterator[None]:
+    # The first Ctrl-C calls `end`, and is raised afterwards: within a callback it would leave half of a change.
+    usual = signal.default_int_handler
+    if get_ident() != main_thread().ident or signal.getsignal(signal.SIGINT) is not usual:
+        yield
+        return
+    interrupts = []
+
+    def note(*_: object) -> None:
+        interrupts.append(signal.signal(signal.SIGINT, usual))
+        end()
+
+    signal.signal(signal.SIGINT, note)
+    try:
+        yield
+    finally:
+        if signal.getsignal(signal.SIGINT) is note:
+            signal.signal(signal.SIGINT, usual)
+    if interrupts:
+        raise KeyboardInterrupt
 
 
 class Log:
@@ -199,7 +223,7 @@ class Log:
     def snapshot(self) -> Snapshot:
         """Return a snapshot for the program to take, of its state after the last value that it has got.
 
-        Call this in the thread of `run`: in `on_value` or `on_batch`, whose values then belong to it, or when a value's
+        Call this in the thread of `run`: in `on_value` or `on_batch`, whose values then belong to it, or when a
         future ends. Raises RuntimeError elsewhere, and without `on_snapshot`, which a later start would need.
         """
         if self._program.callbacks.on_snapshot is None:
@@ -251,7 +275,8 @@ class Log:
         try:
             session.open()
             thread.start()
-            self._program.serve()
+            with _between_callbacks(member.leave):
+                self._program.serve()
         finally:  # also after Ctrl-C or the program's error
             member.leave()
             if thread.ident is not None:

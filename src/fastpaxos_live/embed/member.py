@@ -18,6 +18,7 @@ import uvloop
 from ..config.cell import cell_terms, replica_config
 from ..cores import load_core
 from ..disk.datadir import Identity
+from ..disk.names import META
 from ..disk.progress import SESSION_BITS
 from ..disk.startup import Started
 from ..host.exits import Fatal, Installed, LogDiverged, Moved, MustRebuild
@@ -97,6 +98,7 @@ class Member:
         self._loop: asyncio.AbstractEventLoop | None = None
         self._ended = asyncio.Event()
         self._stopping = False
+        self._has_served = self._has_ended = False
         self._is_left = False  # the program takes nothing any more
         self._over = False  # requests from now on fail
         self._lock = RLock()  # a signal handler may call `stop` within `submit`
@@ -152,7 +154,7 @@ class Member:
         with self._lock:
             is_open = self._requests.pop(result, None) is not None
         if is_open:
-            end()
+            self.program.post(end)
 
     def report(self, report: Report) -> None:
         """Have a snapshot written."""
@@ -167,11 +169,14 @@ class Member:
     def stop(self) -> None:
         self._stopping = True
         self._wake(self._ended.set)
+        if self._has_ended:
+            self.program.hurry()
 
     def leave(self) -> None:
         """Stop, also within a replay, since the program takes nothing any more."""
         self._is_left = True
         self._room.set()
+        self.program.hurry()
         self.stop()
 
     def run(self) -> None:
@@ -180,7 +185,10 @@ class Member:
             self._variables.copy().run(uvloop.run, self._run())
         except BaseException as error:
             self.error = error
-        self.program.end(is_stop=self.error is None)
+        self._has_ended = True
+        if self.error is None and self._has_served:  # a replay is finished, and after a fault the log may lack values
+            self.program.hurry()
+        self.program.end()
 
     def close(self) -> None:
         """End all futures, and all later ones. `run` must have returned, or never begin."""
@@ -217,6 +225,10 @@ class Member:
 
     async def _run(self) -> None:
         me, config, new = self.me, self._config, self._options.new
+        if new and self.session.delivery.ahead is not None:
+            new = False
+            if not (me.data / META).exists():
+                self._logger.warning("the program's files have a position, so no log is founded: waiting for its peers")
         directory, runtime = KeptDirectory(me.data), AsyncioRuntime(str(me.data))
         try:
             runtime.start_threads()
@@ -307,6 +319,7 @@ class Member:
         self._begin_requests()
         try:
             if not self._stopping:
+                self._has_served = True
                 with unshared(links.listener.descriptors):
                     await self._ended.wait()
             if self.error is None and host.verdict is None:

@@ -39,7 +39,7 @@ class Callbacks(NamedTuple):
 
 
 class Entry(NamedTuple):
-    """Values of one entry of the log."""
+    """Values of one entry of the log, whose instance is the first field of the mark."""
 
     values: Values
     mark: Mark
@@ -63,6 +63,8 @@ class Program:
         self.callbacks = callbacks
         self.applied = 0  # the instance of the last value that the program has finished
         self.steps = 0  # so far; a callback that hangs holds this up
+        # The last entry that it may get. Files that are ahead of the own log could not be recovered with that.
+        self.limit = FOREVER if callbacks.on_sync is None else 0
         self._cell_id = cell_id
         self._on_room = on_room
         self._backlog: deque[Entry | Call] = deque()  # the first one is under way
@@ -79,6 +81,19 @@ class Program:
         if type(work) is Entry:
             self._added += work.cost
         self._backlog.append(work)
+        self._ring()
+
+    def post(self, work: Callable[[], object]) -> None:
+        """Have a future ended whose outcome is known, so that its callbacks run where all others do."""
+        self.add(Call(work, work, may_wait=True))
+
+    def allow(self, instance: int) -> None:
+        """Raise the `limit`."""
+        if instance > self.limit:
+            self.limit = instance
+            self._ring()
+
+    def _ring(self) -> None:
         if self._bell.empty():
             self._bell.put(None)
 
@@ -87,6 +102,10 @@ class Program:
 
     def is_busy(self) -> bool:
         return bool(self._backlog)
+
+    def is_ready(self) -> bool:
+        """Return whether `step` has something to do. Only the program's thread may ask."""
+        return bool(self._backlog) and (isinstance(first := self._backlog[0], Call) or first.mark[0] <= self.limit)
 
     def begin_at(self, moment: Moment, values: Values) -> None:
         """Note that the program's files have the state of that moment. `values` are its `rest`."""
@@ -126,17 +145,20 @@ class Program:
         self.add(Call(sync_and_work))
         return job
 
-    def end(self, *, is_stop: bool) -> None:
-        """Let `serve` return. After a fault it first does all the backlog, since the log may have lost those values."""
-        if is_stop:
-            self._ends_ns = now_ns() + LAST_NS
+    def end(self) -> None:
+        """Let `serve` return once the backlog is done."""
+        self.limit = FOREVER
         self.add(Call(lambda: setattr(self, "_ends_ns", 0)))
+
+    def hurry(self) -> None:
+        """Let `serve` return soon, whatever is left. Any thread may call this."""
+        self._ends_ns = min(self._ends_ns, now_ns() + LAST_NS)
 
     # --- in the program's thread
     def serve(self) -> None:
         """Do the backlog until `end`. Raises the exceptions of the callbacks."""
         while (now := now_ns()) < self._ends_ns:
-            if self._backlog:
+            if self.is_ready():
                 self.step(now + SLICE_NS)
             else:
                 self._bell.get()
@@ -213,6 +235,8 @@ class Program:
         backlog, count, cost = self._backlog, 0, 0
         while count < len(backlog) and cost < BATCH_BYTES_MAX:
             if isinstance(work := backlog[count], Entry):
+                if work.mark[0] > self.limit:
+                    break
                 self._enter(work)
                 work.values.take(batch)
                 cost += work.cost

@@ -81,14 +81,14 @@ class Session:
         master = member.master()
         if self.reign.master not in (0, master):
             self._note(Reign(0, self.reign.epoch))
-        self.delivery.go_on()
+        waits = self.delivery.go_on()
         if (is_full := self.program.is_full()) != self._is_held:
             member.hold_entries(is_full)
             self._is_held = is_full
         for peer, data in member.drain_heard():
             self._hear(peer, data)
         is_open = self.delivery.ahead is None
-        waits = bool(master) and is_open and not self._follow(master)
+        waits |= bool(master) and is_open and not self._follow(master)
         waits |= self.level < LEVEL_MAX and self._watch_level(master)
         barriers.is_awake = False
         if not self.barriers.is_idle():

@@ -142,8 +142,11 @@ def open_data(directory: Directory, cell_id: int, moment: Moment) -> BinaryIO:
 class Saver:
     """The host's application for a program: it writes the snapshots that were reported, and compacts the log."""
 
-    def __init__(self, context: Context, files: SnapshotFiles, reports: Reports) -> None:
-        """Write the snapshots in `reports`. After adding one, call `wake`."""
+    def __init__(
+        self, context: Context, files: SnapshotFiles, reports: Reports, post: Callable[[Callable[[], object]], None]
+    ) -> None:
+        """Write the snapshots in `reports`, and `post` the ends of their futures. After adding one, call `wake`."""
+        self._post = post
         self._context = context
         self._files = files
         self._reports = reports
@@ -209,12 +212,8 @@ class Saver:
         while (report := self._reports.first()) is not None:
             error = await self._save(report)
             for done in self._reports.end():
-                if not done.set_running_or_notify_cancel():
-                    continue
-                if error is None:
-                    done.set_result(None)
-                else:
-                    done.set_exception(error)
+                if done.set_running_or_notify_cancel():
+                    self._post(partial(done.set_result, None) if error is None else partial(done.set_exception, error))
             if error is None:
                 await self._files.compact()
                 if self._files.is_disk_full:

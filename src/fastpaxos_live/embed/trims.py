@@ -11,7 +11,7 @@ from math import inf
 
 from ..disk.progress import Moment, read_moment
 from ..disk.snapshots import BadSnapshot, snapshots
-from ..disk.transfer import Part
+from ..disk.transfer import TRIES, Part
 from ..host.context import Context
 from ..host.exits import reason_of
 from ..host.runtime import sleep
@@ -19,10 +19,12 @@ from ..host.snapshot_files import SnapshotFiles
 from ..host.throttle import URGENT
 from ..host.transfers import Transfers
 from ..spec.levels import LEVEL_BARE
-from .delivery import CUTS_KEPT, Delivery
+from .delivery import Delivery
 from .program import Program
 from .snapshots import Data, Reports, Saver, begun
 from .standings import Standings
+
+KEPT_BYTES = 1 << 30  # of log, for peers that lag or are down
 
 
 class Trimmer(Saver):
@@ -37,7 +39,7 @@ class Trimmer(Saver):
         program: Program,
         standings: Standings,
     ) -> None:
-        super().__init__(context, files, Reports())
+        super().__init__(context, files, Reports(), program.post)
         self._pause_s = context.limits.snapshot_check_s
         self._transfers = transfers
         self._delivery = delivery
@@ -47,6 +49,7 @@ class Trimmer(Saver):
         self._bare = 0  # the instance of the newest bare snapshot
         self._is_asked = False  # by a peer
         self._saved_at = self._failed_at = -inf
+        self._saving: tuple[int, float] | None = None  # the bytes of the one under way, and when they last grew
         transfers.offered = self._offered
         transfers.on_none_offered = self._on_asked
         self._look()
@@ -67,15 +70,25 @@ class Trimmer(Saver):
     def _offered(self) -> Collection[int]:
         return self._whole.keys()
 
-    def _on_asked(self, wanted: Part) -> None:
+    def _on_asked(self, wanted: Part) -> bool:
+        # Returns whether the peer should wait. Otherwise it soon turns to another member.
+        now, written = self._context.now(), self._files.written()
+        if self._saving is not None:
+            self._saving = self._saving if written == self._saving[0] else (written, now)
+            return now < self._saving[1] + self._context.limits.pin_s
         # Another one of the same moment would have the name of that which the peer has found damaged.
         damaged = self._whole.get(wanted.size)
-        self._is_asked |= damaged is None or self._program.applied > damaged.number
+        self._is_asked |= not self._rests() and (damaged is None or self._program.applied > damaged.number)
         self.wake()
+        return False
+
+    def _rests(self) -> bool:
+        # After a failure, for longer than a peer keeps asking.
+        return self._context.now() < self._failed_at + 2 * TRIES * self._context.limits.answer_s
 
     async def _work(self) -> None:
         context, limits = self._context, self._context.limits
-        if self._delivery.ahead is not None or context.now() < self._failed_at + limits.full_retry_s:
+        if self._delivery.ahead is not None or self._rests():
             return
         try:
             if self._is_asked:
@@ -87,8 +100,8 @@ class Trimmer(Saver):
             context.log.warning("no snapshot was taken" if self._is_asked else "the log was not trimmed",
                                 reason=reason_of(error))  # fmt: skip
         finally:
-            self._is_asked = self._is_asked and not self._transfers.is_preparing
-            self._transfers.is_preparing, self._files.urged = False, 0.0
+            self._is_asked = self._is_asked and self._saving is None
+            self._saving, self._files.urged = None, 0.0
 
     async def _ask[T](self, work: Callable[[], T]) -> T:
         job = self._program.ask(work)
@@ -101,7 +114,7 @@ class Trimmer(Saver):
 
     async def _save_whole(self) -> None:
         def begin() -> tuple[Moment, Data]:  # in the program's thread
-            self._transfers.is_preparing = True  # not before: peers must turn away from a program that hangs
+            self._saving = 0, self._context.now()  # not before, since the program may hang
             assert self._program.callbacks.on_save is not None
             return self._program.moment(), begun(self._program.callbacks.on_save(), may_be_file=False)
 
@@ -126,9 +139,9 @@ class Trimmer(Saver):
 
     def _target(self) -> Moment | None:
         # Returns the moment for a trim. It is never older than a snapshot, so that it replaces them all.
-        cuts = [cut.moment for cut in self._delivery.cuts if cut.moment.handle.instance > self._bare]
+        cuts, oldest = self._delivery.cuts, self._delivery.size - KEPT_BYTES
         kept = inf if self._files.is_disk_full else self._standings.kept_by_all()
-        free = [*cuts[:-CUTS_KEPT], *(one for one in cuts if one.handle.instance <= kept)]
-        applied = [one for one in free if one.number <= self._program.applied]
+        free = [cut.moment for cut in cuts if cut.size <= oldest or cut.moment.handle.instance <= kept]
+        applied = [one for one in free if one.handle.instance > self._bare and one.number <= self._program.applied]
         target = max([*applied, *self._whole.values()], key=lambda one: one.number, default=None)
         return target if target is not None and target.number <= self._program.applied else None

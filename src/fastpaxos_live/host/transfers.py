@@ -108,8 +108,7 @@ class Transfers:
         self.is_disk_full = False  # then parts of a snapshot that the log does not need go soon
         # For an application that writes a snapshot only when a peer asks for one.
         self.offered: Callable[[], Collection[int]] | None = None  # the snapshots that peers may get; None: all
-        self.on_none_offered: Callable[[Part], None] = lambda wanted: None
-        self.is_preparing = False
+        self.on_none_offered: Callable[[Part], bool] = lambda wanted: False  # returns whether one is being written
         self._window = Window(context.limits.part_bytes)
         self._asked_at = self._logged_at = -inf  # the last request to a peer, and the last line about the progress
         self._arrived: deque[tuple[int, Part]] = deque()  # with their senders; the first one is being written
@@ -184,8 +183,7 @@ class Transfers:
     async def _send(self, peer: int, wanted: Part) -> None:
         directory, among = self._context.data_dir.directory, self.offered and {*self.offered()} - {wanted.size}
         if among == set():
-            self.on_none_offered(wanted)
-            if self.is_preparing:
+            if self.on_none_offered(wanted):
                 self._replica.send_part(peer, SNAPSHOT_PART, *PREPARING)
                 self._context.touch()
             return

@@ -7,6 +7,7 @@ from datetime import UTC, datetime
 from pathlib import Path
 from typing import Any
 
+from ...codec.frames import members_founding
 from ...disk.datadir import Identity
 from ...disk.progress import Position
 from ...disk.tools.embedded import is_embedded
@@ -48,6 +49,8 @@ def _obstacle(log: FoundLog, position: Position | None) -> str:
         return ""
     if position is None:
         return "its program keeps the state in its own files, so use `recover` of that program's Log, which checks them"
+    if not position.shares_founding(Position(founding=members_founding(log.members))):
+        return "the program's files belong to another log"
     if position.number < log.bare:
         return f"the log is trimmed up to instance {log.bare}, and the program's files end at {position.number}"
     if position.instance > log.instances:
