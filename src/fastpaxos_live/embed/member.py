@@ -227,6 +227,7 @@ class Member:
         me, config, new = self.me, self._config, self._options.new
         if new and self.session.delivery.ahead is not None:
             new = False
+            me.data.mkdir(mode=0o700, parents=True, exist_ok=True)  # for a rebuild
             if not (me.data / META).exists():
                 self._logger.warning("the program's files have a position, so no log is founded: waiting for its peers")
         directory, runtime = KeptDirectory(me.data), AsyncioRuntime(str(me.data))
