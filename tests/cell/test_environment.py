@@ -20,8 +20,9 @@ from tests.kit.names import Names
 
 from fastpaxos_live.cli.application import run
 from fastpaxos_live.client import AsyncClient, Client
-from fastpaxos_live.config.cell import data_bytes, load_config
+from fastpaxos_live.config.cell import load_config
 from fastpaxos_live.config.memory import SHARE
+from fastpaxos_live.config.settings import BY_NAME
 from fastpaxos_live.ops.errors import CommandFailed
 from fastpaxos_live.ops.profile import sampling
 from fastpaxos_live.testing import HOST, WAIT_S, Cell, Connection, connect, free_ports, request, wait_until
@@ -236,7 +237,7 @@ def test_a_cell_on_ipv6(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> N
                             for memory in (128, 256) for size in (100, MIB))],
 )  # fmt: skip
 def test_writes_are_refused_before_a_container_is_full(tmp_path: Path, memory: int, size: int) -> None:
-    limit = data_bytes(load_config(Cell(tmp_path, replicas=1).config), "r1", memory)
+    limit = load_config(Cell(tmp_path, replicas=1).config).computed(BY_NAME["maxmemory"], "r1", memory)
     limits = {"memory_bytes_max": limit, "clients_bytes_max": memory // SHARE}
     with Cell(tmp_path, replicas=1, limits=limits) as cell, Connection(cell.ports[1]) as connection:
         count, batch, replies = 0, MIB // size, [b"+OK"]

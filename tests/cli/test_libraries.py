@@ -5,9 +5,8 @@ from pathlib import Path
 import pytest
 
 from fastpaxos_live.cli.export import export
-from fastpaxos_live.ops.migrate.libraries import LEFT_OUT
 from fastpaxos_live.ops.migrate.read import files, server
-from fastpaxos_live.ops.migrate.read.tally import Tally
+from fastpaxos_live.ops.migrate.read.tally import LEFT_OUT, Tally
 from fastpaxos_live.testing import HOST, Cell, request
 from fastpaxos_live.text import parse_url
 

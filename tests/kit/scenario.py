@@ -41,8 +41,9 @@ from tests.kit.hand import BEAT_US, CELL_ID, LEASE_US, Cell, Sent
 from tests.redis_server.served import cell_of
 
 from fastpaxos_live.codec.frames import Frame, Member, frame_encode, members_decode, members_encode
+from fastpaxos_live.codec.reply import encode_request
 from fastpaxos_live.service.service import Service
-from fastpaxos_live.sim.cell.link import Error, decode, encode
+from fastpaxos_live.sim.cell.link import Error, decode
 from fastpaxos_live.spec import formats, handover_codes
 from fastpaxos_live.spec.formats import FRAMES, STREAM_BACKED
 
@@ -216,7 +217,7 @@ class Stage(Cell):
             self.clients[name], self.owed[name] = (me, conn), 0
         place, conn = self.clients[name]
         assert place == me, f"{name} is connected to r{place}"
-        requests = [encode(*arguments(part)) for part in text.rstrip("& ").split(";")]
+        requests = [encode_request(*arguments(part)) for part in text.rstrip("& ").split(";")]
         self.owed[name] += len(requests)
         self.replicas[me].clock(self.now_us, self.wall_ms(me))
         data = b"".join(requests)

@@ -52,7 +52,8 @@ def test_generated_requests(monkeypatch, fresh_seed, step_work, events):
     cells[1].hub(cells[1].serving).compiled = None
     for cell in cells:
         cell.hub(cell.serving).choose_events(events)
-        cell.hub(cell.serving).limit_tracking(4)
+        cell.hub(cell.serving).tracking.keys_max = 4
+        cell.hub(cell.serving).poll()
         for name in "wxyz":
             cell.open(name, cell.serving)
             cell.ask(name, "HELLO 2" if name == "w" else "HELLO 3")

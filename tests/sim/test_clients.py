@@ -7,8 +7,9 @@ from typing import Any
 
 import pytest
 
+from fastpaxos_live.codec.reply import encode_request
 from fastpaxos_live.cores import load_core
-from fastpaxos_live.sim.cell.link import Link, decode, encode
+from fastpaxos_live.sim.cell.link import Link, decode
 from fastpaxos_live.sim.cell.plan import Plan
 from fastpaxos_live.sim.cell.streams import REPLIES_BYTES_MAX
 from fastpaxos_live.sim.checks.invariants import Violation
@@ -133,7 +134,7 @@ def test_replies_of_both_protocol_versions() -> None:
     for data, resp in ((b"_\r\n", 2), (b"$-1\r\n", 3), (b"*1\r\n$-1\r\n", 3), (b"*-1\r\n", 3)):
         with pytest.raises(Violation, match=f"a reply in RESP{resp} is "):
             decode(data, 0, resp)
-    assert encode(b"GET", b"r1") == b"*2\r\n$3\r\nGET\r\n$2\r\nr1\r\n"
+    assert encode_request(b"GET", b"r1") == b"*2\r\n$3\r\nGET\r\n$2\r\nr1\r\n"
 
 
 def test_long_replies_in_one_frame_are_noticed() -> None:

@@ -11,7 +11,7 @@ from binascii import crc32
 from collections.abc import Callable, Generator, Sequence
 from contextlib import suppress
 from itertools import chain, count
-from typing import Any, NamedTuple, Protocol, TypeVar
+from typing import Any, NamedTuple, Protocol
 
 import redis
 from redis.crc import REDIS_CLUSTER_HASH_SLOTS as SLOTS
@@ -23,8 +23,7 @@ from ..request_keys import first_key, full_name, parts, text_of
 from ..text import InputError, parse_address
 from ..watch import CursorLost
 
-T = TypeVar("T")
-Steps = Generator[Any, Any, T]
+type Steps[T] = Generator[Any, Any, T]
 Args = tuple[Any, ...]
 Runs = tuple[tuple[int, int], ...]  # of slots: the first and the last
 

@@ -22,8 +22,6 @@ if the leaf's structure is broken, the process ends at once. A command verifies 
 256 MiB of them, all that it may return, so look-ups can't make it hash without bound.
 """
 
-from __future__ import annotations
-
 import copy
 import struct
 from bisect import bisect_left

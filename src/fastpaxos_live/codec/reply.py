@@ -48,6 +48,11 @@ def array(parts: list[bytes]) -> bytes:
     return b"*%d\r\n" % len(parts) + b"".join(parts)
 
 
+def encode_request(*words: bytes) -> bytes:
+    """Return a request."""
+    return array([*map(bulk, words)])
+
+
 def set_head(count: int, resp: int) -> bytes:
     """Return what comes before that many members of a set; in RESP2 it is an array."""
     return (b"~%d\r\n" if resp == 3 else b"*%d\r\n") % count

@@ -9,7 +9,6 @@ import re
 import tomllib
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field, fields
-from dataclasses import replace as replace_config
 from pathlib import Path
 from typing import Any
 
@@ -540,11 +539,6 @@ def machine_of(cell: CellConfig, name: str, memory: int) -> Machine:
         if other.peer.host == host or is_loopback(other.peer.host) and is_loopback(host)
     ]  # fmt: skip
     return Machine(memory, len(neighbours), cell.cells_per_machine)
-
-
-def data_bytes(cell: CellConfig, name: str, memory: int) -> int:
-    """Return how much memory the data of a replica may take by default, on a machine with that much memory."""
-    return replace_config(cell, limits=Limits()).computed(BY_NAME["maxmemory"], name, memory)
 
 
 def replica_config(

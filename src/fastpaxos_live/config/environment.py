@@ -12,6 +12,7 @@ from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
+from ..peers.secret import Secret
 from ..text import did_you_mean, parse_addresses, quoted
 from ..text.passwords import PASSWORD, REQUIREPASS, USER, password_of
 from ..text.tls import CA_FILE, CERT_FILE, KEY_FILE
@@ -19,7 +20,6 @@ from ..text.toml import value_of_text
 from .cell import DIGITS, CellConfig, ConfigError, config_of, parse_path, parse_socket, read_tables
 from .layout import parse_places
 from .rows import PREFIX, Setting
-from .secret import secret_of
 from .settings import BY_NAME, ROLES, SETTINGS
 
 CONFIG = "FASTPAXOS_CONFIG"
@@ -228,7 +228,7 @@ class _Overlay:
             return None
         if other := self._sources.get("[cell] secret"):
             raise ConfigError(f"{SECRET} and {other} are the same setting: set only one of them")
-        if (secret := secret_of(self._given[SECRET])) is None:
+        if (secret := Secret.parse(self._given[SECRET])) is None:
             raise ConfigError(
                 f"{SECRET} must hold 64 hexadecimal digits, as from `openssl rand -hex 32`; {SECRET}_FILE names a file")
         if isinstance(cell, dict):

@@ -21,14 +21,14 @@ _RECLAIMABLE = "active_file", "inactive_file", "slab_reclaimable"
 
 def memory_bytes(groups: Path = GROUPS, own: Path = OWN_GROUPS) -> int:
     """Return the memory of the machine, or of the smallest control group of this process, such as a container."""
-    return min([_machine_bytes(), *(limit for limit, _ in _limited(groups, _text(own)))])
+    return min([_machine_bytes(), *(limit for limit, _ in _limited(groups, text_in(own)))])
 
 
 def free_bytes(groups: Path = GROUPS, own: Path = OWN_GROUPS) -> tuple[int, int]:
     """Return how much more memory this process can take, and the size of the machine or group that allows no more."""
-    available = re.search(r"^MemAvailable: +(\d+) kB", _text(PROCESSES / "meminfo"), re.M)
+    available = re.search(r"^MemAvailable: +(\d+) kB", text_in(PROCESSES / "meminfo"), re.M)
     found = [(int(available[1]) << 10 if available else _machine_bytes(), _machine_bytes())]
-    for limit, directory in _limited(groups, _text(own)):
+    for limit, directory in _limited(groups, text_in(own)):
         held = held_in(directory)
         found.append((limit - (_anonymous_beside(own) if held is None else held), limit))
     return min(found)
@@ -36,23 +36,23 @@ def free_bytes(groups: Path = GROUPS, own: Path = OWN_GROUPS) -> tuple[int, int]
 
 def smallest_group(groups: Path = GROUPS, own: Path = OWN_GROUPS) -> Path | None:
     """Return the directory of the control group whose limit `memory_bytes` returns, if there is one."""
-    return min(_limited(groups, _text(own)), default=(0, None))[1]
+    return min(_limited(groups, text_in(own)), default=(0, None))[1]
 
 
 def held_in(group: Path) -> int | None:
     """Return the memory of a control group that the kernel can't reclaim, such as that of all processes and sockets."""
-    used = _text(group / "memory.current") or _text(group / "memory.usage_in_bytes")
+    used = text_in(group / "memory.current") or text_in(group / "memory.usage_in_bytes")
     if not used.isdigit():
         return None
-    counts = {name: int(size) for name, size in re.findall(r"^(\w+) (\d+)$", _text(group / "memory.stat"), re.M)}
+    counts = {name: int(size) for name, size in re.findall(r"^(\w+) (\d+)$", text_in(group / "memory.stat"), re.M)}
     reclaimable = (counts.get(f"total_{name}", counts.get(name, 0)) for name in _RECLAIMABLE)  # version 1 has totals
     return int(used) - sum(reclaimable)
 
 
 def _anonymous_beside(own: Path) -> int:
     # Some sandboxes show the limit of a group, but not its use.
-    groups = _text(own)
-    statuses = (_text(each / "status") for each in PROCESSES.glob("[0-9]*") if _text(each / "cgroup") == groups)
+    groups = text_in(own)
+    statuses = (text_in(each / "status") for each in PROCESSES.glob("[0-9]*") if text_in(each / "cgroup") == groups)
     return sum(int(size) << 10 for status in statuses for size in re.findall(r"^RssAnon:\s+(\d+)", status, re.M))
 
 
@@ -100,16 +100,17 @@ def _limits(groups: Path, own: str) -> Iterator[tuple[str, Path]]:
             if not controllers:
                 # Above memory.high the kernel lets a process sleep for up to seconds, which costs a master its lease.
                 directory = groups.joinpath(*parts[:depth])
-                yield from ((_text(directory / name), directory) for name in ("memory.max", "memory.high"))
+                yield from ((text_in(directory / name), directory) for name in ("memory.max", "memory.high"))
             elif "memory" in controllers.split(","):
                 directory = groups.joinpath("memory", *parts[:depth])
-                yield _text(directory / "memory.limit_in_bytes"), directory
+                yield text_in(directory / "memory.limit_in_bytes"), directory
                 # Version 1 also shows the limit of groups above that are not visible.
-                above = re.findall(r"^hierarchical_memory_limit (\d+)", _text(directory / "memory.stat"), re.M)
+                above = re.findall(r"^hierarchical_memory_limit (\d+)", text_in(directory / "memory.stat"), re.M)
                 yield from ((text, directory) for text in above)
 
 
-def _text(file: Path) -> str:
+def text_in(file: Path) -> str:
+    """Return the text of a file of the kernel, or "" if it can't be read."""
     try:
         return os.fsdecode(file.read_bytes()).strip()
     except OSError:

@@ -74,11 +74,6 @@ def may_make_secret(cell: CellConfig) -> bool:
     return not any(os.path.exists(replica.data / META) for replica in cell.replicas)
 
 
-def secret_of(digits: str) -> Secret | None:
-    """Return the secret that a text spells, or None if it is none."""
-    return Secret.parse(digits)
-
-
 def read_secret(path: Path) -> Secret:
     """Return the secret that the file holds. Raises ConfigError."""
     text = read_private(path, "[cell] secret", "secret", FILE_BYTES_MAX)
@@ -86,7 +81,7 @@ def read_secret(path: Path) -> Secret:
         digits = "".join(Stream(io.BytesIO(text), str(path)).pieces()).strip()
     except InputError:
         digits = ""
-    if len(text) > FILE_BYTES_MAX or (secret := secret_of(digits)) is None:
+    if len(text) > FILE_BYTES_MAX or (secret := Secret.parse(digits)) is None:
         more = ", except the lines that `fastpaxos-live secret` wrote, unchanged" * ("=" in digits[TEXT_BYTES:])
         raise ConfigError(f"[cell] secret: {path} must hold {TEXT_BYTES} hexadecimal digits and nothing else{more}")
     return secret

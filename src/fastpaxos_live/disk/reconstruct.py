@@ -14,7 +14,7 @@ Entries are, or may be, lost if
 from collections.abc import Callable, Collection, Iterable, Iterator
 from contextlib import suppress
 from itertools import count
-from typing import NamedTuple, Protocol, TypeVar
+from typing import NamedTuple, Protocol
 
 from ..interfaces import Config, LogMember
 from ..spec.formats import HEADER_BYTES
@@ -46,9 +46,7 @@ class Reconstructs(Replays, Begins, Protocol):
     def fits_snapshot(self, instance: int, history: int) -> bool: ...
 
 
-R = TypeVar("R", bound=Reconstructs)
-
-Load = Callable[[R, int], Callable[[], bool]]
+type Load[R: Reconstructs] = Callable[[R, int], Callable[[], bool]]
 """Loads the snapshot with this instance, and returns the check that the log leads to it. Raises BadSnapshot."""
 
 

@@ -511,8 +511,8 @@ def offset_in(file: Readable) -> int:
         raise BadSnapshot(str(error)) from None
 
 
-def entries_in(file: Readable, cell_id: int, *, sessions: bool = False, as_stored: bool = False) -> Iterator[Entry]:
-    """Yield the keys of a snapshot that are `living` at its time. Raises BadSnapshot, OSError.
+def entries_in(file: Readable, cell_id: int, *, as_stored: bool = False) -> Iterator[Entry]:
+    """Yield the keys of a snapshot that have not expired at its time. Raises BadSnapshot, OSError.
 
     Their deadlines are wall times, or `as_stored` log times.
     """
@@ -520,7 +520,7 @@ def entries_in(file: Readable, cell_id: int, *, sessions: bool = False, as_store
     chunks = (chunk for chunk in read_chunks(file, cell_id, handle, OF_DATABASES) if chunk.section == SECTION_ENTRIES)
     parts = ((one.database, one.records, shifted_chunk(one.payload, one.records, by), one.version) for one in chunks)
     try:
-        yield from living_in(parts, shifted(handle.time_ms, by), sessions=sessions)
+        yield from living_in(parts, shifted(handle.time_ms, by))
     except ValueError as error:
         raise BadSnapshot(str(error)) from None
 
@@ -535,20 +535,13 @@ def data_in(directory: Directory, cell_id: int, handle: Handle, prefix: str = ""
             yield chunk.payload
 
 
-def living(
-    database: int, count: int, chunk: bytes, time_ms: int, version: int = ENTRIES_VERSION, *, sessions: bool = False
-) -> Iterator[Entry]:
-    """Yield those of a chunk's keys that have not expired at that time, `sessions` and users only on request.
-
-    `version` is that of the section. A large collection may span chunks, so it needs `living_in`.
-    """
-    return living_in([(database, count, chunk, version)], time_ms, sessions=sessions)
-
-
 def living_in(
     chunks: Iterable[tuple[int, int, bytes, int]], time_ms: int, *, sessions: bool = False
 ) -> Iterator[Entry]:
-    """Do the same for all chunks of keys, each with its database, count and version. Raises ValueError."""
+    """Yield the keys that have not expired at that time, `sessions` and users only on request. Raises ValueError.
+
+    Each chunk comes with its database, its count and the version of its section. A large collection may span chunks.
+    """
     raw: list[tuple[int, bytes, bytes]] = []  # of the large collection whose key comes next
     for database, count, chunk, version in chunks:
         for entry in entries_of(chunk, count, version):

@@ -2,7 +2,7 @@
 
 from collections.abc import Callable
 from contextlib import AbstractContextManager
-from typing import NamedTuple, Protocol, TypeVar
+from typing import NamedTuple, Protocol
 
 from ..codec.frames import members_decode, members_managed
 from ..spec.formats import REMOVED
@@ -25,9 +25,7 @@ class Restarts(Grows, Protocol):
     def beyond(self) -> int: ...
 
 
-R = TypeVar("R", bound=Restarts)
-
-Load = Callable[[R, Directory, int, int], Callable[[], bool]]
+type Load[R: Restarts] = Callable[[R, Directory, int, int], Callable[[], bool]]
 """Loads a snapshot into a new replica: `snapshots.load_snapshot`."""
 
 

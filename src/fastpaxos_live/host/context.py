@@ -3,7 +3,7 @@
 from collections.abc import Callable, Collection, Coroutine
 from dataclasses import dataclass, field
 from functools import partial
-from typing import Any, TypeVar
+from typing import Any
 
 from ..disk.datadir import DataDir
 from ..disk.storage import Storage
@@ -12,8 +12,6 @@ from .exits import Fatal
 from .limits import HostLimits
 from .roster import Roster
 from .runtime import ANY_THREAD, Event, Job, Runtime, Task
-
-T = TypeVar("T")
 
 
 @dataclass(slots=True)
@@ -52,12 +50,12 @@ class Context:
         """Start a task."""
         return Task(self.runtime, partial(work, *args))
 
-    def submit(self, thread: str, work: Callable[..., T], *args: object) -> Job[T]:
+    def submit[T](self, thread: str, work: Callable[..., T], *args: object) -> Job[T]:
         """Queue blocking work for the named thread."""
         job = Job(partial(work, *args))
         self.runtime.submit(thread, job)
         return job
 
-    async def run(self, work: Callable[..., T], *args: object, thread: str = ANY_THREAD) -> T:
+    async def run[T](self, work: Callable[..., T], *args: object, thread: str = ANY_THREAD) -> T:
         """Do blocking work in a thread."""
         return await self.submit(thread, work, *args).result()

@@ -19,7 +19,7 @@ from ..disk.datadir import Identity, open_data_dir
 from ..disk.files import Directory, LostState
 from ..disk.groups import Progress
 from ..disk.log_mark import LogMark, begin_mark, has_mark
-from ..disk.startup import SMALLER, Load, R, Started, start_up
+from ..disk.startup import SMALLER, Load, Restarts, Started, start_up
 from ..disk.transfer import Part
 from ..interfaces import Config, ReplicaDriver
 from ..peers.handshake import COUNTER_SHIFT, Greeter, Terms
@@ -110,7 +110,7 @@ class Host:
         if wait_s and self.data_dir.is_new:
             runtime.log.info("the data directory is new: waiting in case the cell exists", seconds=wait_s)
 
-    def recover(
+    def recover[R: Restarts](
         self, make_replica: Callable[[Config], R], load: Load[R], *, beat_us: int, touch: Callable[[], None],
         on_end: Callable[[Fatal], None], progress: Progress | None = None, smaller: str = SMALLER,
     ) -> Started[R]:

@@ -9,9 +9,7 @@ A simulated crash just never resumes them, and the garbage collector closes them
 from collections.abc import Callable, Collection, Coroutine, Generator
 from math import inf
 from types import coroutine
-from typing import Any, Protocol, TypeVar, cast
-
-T = TypeVar("T")
+from typing import Any, Protocol, cast
 
 ANY_THREAD = "any"  # for work that needs no order
 SNAPSHOT_THREAD = "snapshot"  # only one: a discard waits for the write under way
@@ -96,7 +94,7 @@ class Runtime(Protocol):
     def block(self, job: Job[Any], timeout_s: float) -> None:
         """Block the loop until a submitted job is done, at most for that long."""
 
-    def timed(self, work: Callable[[], T]) -> tuple[T, float]:
+    def timed[T](self, work: Callable[[], T]) -> tuple[T, float]:
         """Do work on the loop; return its result, and the processor time that it took in seconds."""
 
     def truncate(self, name: str, size: int) -> bool:

@@ -8,7 +8,6 @@ from collections.abc import Awaitable, Callable
 from contextlib import suppress
 from errno import ENOSPC
 from functools import partial
-from typing import TypeVar
 
 from ..disk.compaction import (
     TIME_MAX,
@@ -34,8 +33,6 @@ from .throttle import URGENT, StepSize, Throttle, block_s, log_pressure
 from .undo import UndoFiles, log_time_ms
 
 OUTDATED = 4  # files that take this many times the size of the data, and some more, mostly have data that is gone
-
-T = TypeVar("T")
 
 
 def is_outdated(limits: HostLimits, size: int, data_bytes: int) -> bool:
@@ -70,11 +67,11 @@ class SnapshotFiles:
         self.size = 0  # of the last snapshot, complete or not
 
     # --- steps of work, and their throttle
-    async def run(self, work: Callable[..., T], *args: object) -> T:
+    async def run[T](self, work: Callable[..., T], *args: object) -> T:
         """Work in the thread."""
         return await self._result(self._context.submit(SNAPSHOT_THREAD, work, *args))
 
-    async def _result(self, job: Job[T]) -> T:
+    async def _result[T](self, job: Job[T]) -> T:
         warn = partial(self._context.log.warning, "the disk holds up snapshots, and the log grows meanwhile")
         warning = self._context.runtime.call_later(self._limits.slow_step_s, warn)
         try:
@@ -82,7 +79,7 @@ class SnapshotFiles:
         finally:
             warning.cancel()
 
-    async def step(self, work: Callable[..., T], *args: object) -> T:
+    async def step[T](self, work: Callable[..., T], *args: object) -> T:
         """Do a step of the snapshot under way in the thread, as fast as its pressure demands."""
         assert self._writer is not None
         context, writer, syncs = self._context, self._writer, self._writer.syncs

@@ -9,7 +9,6 @@ from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass
 from math import inf
-from typing import TypeVar
 
 from ..disk.names import snapshot_name, snapshots
 from ..disk.scrub import Damaged, Lost
@@ -31,8 +30,6 @@ WORK_SHARE = 32  # bytes of `apply_work` that count as one of the log: a start h
 ATTEMPTS = (EASY, URGENT, FULL)  # the least pressure of each. Only the last one may exceed the budget for memory
 PATIENCE = 2  # a snapshot waits for its turn until this many times the usual log or time has passed
 TURN_REPEATS = 3  # a peer's turn ends when this many announcements are missing: it may be gone
-
-T = TypeVar("T")
 
 
 class GivenUp(Exception):
@@ -358,7 +355,7 @@ class Snapshots:
             self._on_loop(self._replica.end_snapshot)
         return handle.instance
 
-    def _on_loop(self, work: Callable[[], T]) -> T:
+    def _on_loop[T](self, work: Callable[[], T]) -> T:
         # Does a part of the snapshot that blocks the loop, and notes for how long.
         result, self._step_s = self._context.runtime.timed(work)
         self._longest_s = max(self._longest_s, self._step_s)

@@ -11,7 +11,7 @@ from collections.abc import Callable, Collection, Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass, field
 from math import inf
-from typing import NamedTuple, TypeVar
+from typing import NamedTuple
 
 from ..disk.compaction import beginning_after, log_end
 from ..disk.datadir import InstallFailed
@@ -23,8 +23,6 @@ from .exits import Fatal, Installed, reason_of
 from .limits import HostLimits
 from .runtime import TRANSFER_THREAD, Event, Task, join, sleep
 from .throttle import GROWTH
-
-T = TypeVar("T")
 
 
 class _Pin(NamedTuple):
@@ -176,7 +174,7 @@ class Transfers:
             self._arrived_at = self._context.now()
             self._has_arrived.set()
 
-    async def _run(self, work: Callable[..., T], *args: object) -> T:
+    async def _run[T](self, work: Callable[..., T], *args: object) -> T:
         return await self._context.run(work, *args, thread=TRANSFER_THREAD)
 
     # --- the sender

@@ -23,7 +23,7 @@ from functools import partial
 from math import ceil, inf
 from typing import NamedTuple
 
-from ..codec.reply import ERR_CLIENTS_FULL, OK
+from ..codec.reply import ERR_CLIENTS_FULL, OK, encode_request
 from ..host.runtime import Runtime, Task, sleep
 from ..request_kinds import wait_of
 from ..spec.errors import (
@@ -37,7 +37,7 @@ from ..spec.refusals import UNAUTHENTICATED
 from ..spec.rights import STRANGER_US
 from . import kinds
 from ._relay import Link, Relay, elements
-from .kinds import MOVED, Words, encode, is_transient, text_of
+from .kinds import MOVED, Words, is_transient, text_of
 from .master import Dial, Master
 from .sharing import Group, Sharing
 from .state import State
@@ -498,7 +498,7 @@ class Conversation:
             words[wait.at] = b"%d" % ms if wait.per_second > 1 else b"%.3f" % (ms / 1000)
         if ids:  # a later request would skip the entries that have come meanwhile
             words[-len(ids.split()) :] = ids.split()
-        link.replace(encode(*words), link.kind() or kinds.WAIT)
+        link.replace(encode_request(*words), link.kind() or kinds.WAIT)
 
     def _serving(self) -> Phase | None:
         link, server = self.link, self.link.server
@@ -578,7 +578,7 @@ class Conversation:
                 raise _Broken
             return Phase.SERVING
         if link.is_queueing or name == b"client" and rest[1:] not in ([b"on"], [b"off"], [b"skip"]):
-            link.replace(encode(*words), kinds.STATE if name == b"client" else kinds.READ)
+            link.replace(encode_request(*words), kinds.STATE if name == b"client" else kinds.READ)
             return Phase.SERVING
         if name == b"client":
             return self._begin(Phase.ASKING, self._stage([[*words[:2], b"ON"]], partial(self._mute, rest[1])))
@@ -662,7 +662,7 @@ class Conversation:
     # --- requests of the proxy's own
     def _send(self, *requests: Words) -> None:
         assert self.link.server is not None
-        self.link.server.write(b"".join(encode(*words) for words in requests))
+        self.link.server.write(b"".join(encode_request(*words) for words in requests))
 
     def _next_reply(self) -> bytes | None:
         assert self.link.server is not None

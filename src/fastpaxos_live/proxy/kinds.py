@@ -1,7 +1,6 @@
 """What the proxy must know of a request: whether it may write or wait, and what its reply can tell."""
 
 from ..codec.refusals import reply_means
-from ..codec.reply import array, bulk
 from ..codec.users import command_of
 from ..spec.commands import COMMANDS, Command
 from ..spec.operations import FLAG_GET, GIVES_VALUE, KEYLESS, OP_SET, PUBLISHES, WRITES
@@ -84,11 +83,6 @@ RIDING = {name.encode(): _rides(command) for name, command in COMMANDS.items()} 
 def is_transient(reply: bytes) -> bool:
     """Return whether a request of the proxy's own may get another reply later."""
     return reply_means(reply, Outcome.LATER | Outcome.UNKNOWN)
-
-
-def encode(*words: bytes) -> bytes:
-    """Return a request."""
-    return array([*map(bulk, words)])
 
 
 def text_of(value: bytes) -> bytes:

@@ -18,13 +18,14 @@ from collections.abc import Callable, Sequence
 from functools import partial
 from math import inf
 
+from ..codec.reply import encode_request
 from ..host.pushes.history import MASTER_PUSH
 from ..host.runtime import Cancelled, Event, Runtime, Task, sleep
 from ..nearest import TRIPS, nearest
 from ..spec.levels import LEVEL_STEPS
 from ..text import Address, parse_address
 from ._relay import End, elements
-from .kinds import Words, encode, is_transient, text_of
+from .kinds import Words, is_transient, text_of
 
 ASK_S = 0.25  # between two questions to a replica
 HURRY_S = 0.01  # likewise while there is no master, at first
@@ -104,7 +105,7 @@ class Master:
         # Returns at the end of the connection, whether it was ever of use.
         requests, has_answered, question = self._login(), False, [b"FPL.PROXY", b"MASTER", b"%d" % LEVEL_STEPS]
         while True:
-            end.write(b"".join(encode(*words) for words in [*requests, question]))
+            end.write(b"".join(encode_request(*words) for words in [*requests, question]))
             replies, has_news, until, began = list[bytes](), False, self.now() + SILENT_S, self._runtime.now()
             while len(replies) <= len(requests):
                 if (value := end.take()) == MASTER_PUSH:

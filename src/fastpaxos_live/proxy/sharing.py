@@ -5,10 +5,10 @@ from functools import partial
 from math import inf
 from weakref import WeakValueDictionary
 
-from ..codec.reply import OK
+from ..codec.reply import OK, encode_request
 from ..text import Address
 from ._relay import Carrier, End, Pool
-from .kinds import MOVED, encode
+from .kinds import MOVED
 from .master import Dial, Master
 
 CARRIERS_MAX = 128
@@ -81,7 +81,7 @@ class Sharing:
         requests = [[b"SHARE", cell, *key[1]], *[[b"BIND", *bound_as]] * bool(bound_as)]
         end: End = group.dial(address, lambda: self._take(end))
         self.connections[end] = _Connection(group, pool, address, now, bound_as, len(requests))
-        end.write(b"".join(encode(b"FPL.PROXY", *words) for words in requests))
+        end.write(b"".join(encode_request(b"FPL.PROXY", *words) for words in requests))
 
     def _take(self, end: End) -> None:
         # Takes the replies of a connection that is being opened.

@@ -169,9 +169,6 @@ class Counts(NamedTuple):
     functions: int
 
 
-NOTHING = Counts(0, 0, 0)
-
-
 def counts_of(get: Callable[[bytes, int], bytes | None]) -> Counts:
     """Return the counts at any replica; `get` gives the value of a key in a database."""
     usage, digest = get(b"usage", SCRIPTS_AT), get(b"digest", SCRIPTS_AT)

@@ -6,7 +6,7 @@ from collections.abc import Iterator
 from pathlib import Path
 from typing import NamedTuple
 
-from ..config.memory import GROUPS, OWN_GROUPS
+from ..config.memory import GROUPS, OWN_GROUPS, text_in
 from ..service.system import IoThreads
 from .edge.interface import Edge
 
@@ -22,7 +22,7 @@ def processors(groups: Path = GROUPS, own: Path = OWN_GROUPS) -> int:
 
     More threads would use up a quota early in its period, and the kernel would then freeze the loop, too.
     """
-    return max(1, min([len(os.sched_getaffinity(0)), *_quotas(groups, _text(own))]))
+    return max(1, min([len(os.sched_getaffinity(0)), *_quotas(groups, text_in(own))]))
 
 
 def _quotas(groups: Path, own: str) -> Iterator[int]:
@@ -32,10 +32,10 @@ def _quotas(groups: Path, own: str) -> Iterator[int]:
         parts = [part for part in group.split("/") if part not in ("", "..")]
         for depth in range(len(parts) + 1):
             if not controllers:
-                words = _text(groups.joinpath(*parts[:depth], "cpu.max")).split()
+                words = text_in(groups.joinpath(*parts[:depth], "cpu.max")).split()
             elif "cpu" in controllers.split(","):
                 words = [
-                    _text(groups.joinpath("cpu", *parts[:depth], f"cpu.cfs_{end}_us")) for end in ("quota", "period")
+                    text_in(groups.joinpath("cpu", *parts[:depth], f"cpu.cfs_{end}_us")) for end in ("quota", "period")
                 ]
             else:
                 break
@@ -43,17 +43,10 @@ def _quotas(groups: Path, own: str) -> Iterator[int]:
                 yield int(words[0]) // int(words[1])
 
 
-def _text(file: Path) -> str:
-    try:
-        return os.fsdecode(file.read_bytes()).strip()
-    except OSError:
-        return ""
-
-
 def idle_seconds(stat: Path = STAT) -> float:
     """Return for how long the processors that this process may use have been idle, in all."""
     names = {f"cpu{number}" for number in os.sched_getaffinity(0)}
-    rows = (line.split() for line in _text(stat).splitlines() if line.startswith("cpu"))
+    rows = (line.split() for line in text_in(stat).splitlines() if line.startswith("cpu"))
     return sum(int(row[4]) + int(row[5]) for row in rows if row[0] in names) / os.sysconf("SC_CLK_TCK")
 
 

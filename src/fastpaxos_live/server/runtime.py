@@ -8,15 +8,13 @@ from concurrent.futures import wait
 from contextlib import suppress
 from contextvars import copy_context
 from threading import Lock
-from typing import Any, TypeVar
+from typing import Any
 
 from ..host.runtime import ANY_THREAD, THREADS, Job, Task, Timer
 from .edge.interface import boot_us, wall_ms
 from .files import kernel_boot_id, truncate_unused
 from .loggers import current_logger
 from .workers import POOL_MAX, Workers
-
-T = TypeVar("T")
 
 
 class AsyncioRuntime:
@@ -59,7 +57,7 @@ class AsyncioRuntime:
     def block(self, job: Job[Any], timeout_s: float) -> None:
         wait([job.handle], timeout_s)
 
-    def timed(self, work: Callable[[], T]) -> tuple[T, float]:
+    def timed[T](self, work: Callable[[], T]) -> tuple[T, float]:
         began = time.thread_time()
         return work(), time.thread_time() - began
 

@@ -9,7 +9,7 @@ after each turn of the core, but only while a handler waits, so they cost other 
 
 from collections.abc import Awaitable, Callable, Coroutine, Generator, Hashable, Iterator, Sequence
 from types import coroutine
-from typing import Any, TypeVar, cast
+from typing import Any, cast
 
 from ..host.pushes.audience import STEP_NAMES
 from ..host.runtime import Runtime, Task, sleep
@@ -21,9 +21,7 @@ from .rate_limit import LogLimit
 from .reply import CommandError, NotQueued
 from .waiting import Condition, Conditions, Future, Lock
 
-T = TypeVar("T")
-
-Steps = Generator[None, None, T]
+type Steps[T] = Generator[None, None, T]
 """Long work of a handler. The generator yields after every few milliseconds, and returns the result."""
 
 
@@ -134,7 +132,7 @@ class Request:
         """
         return await self._scheduler.conditions.until(condition, 0 if self.is_scripted else timeout_s, *arguments)
 
-    async def in_steps(self, steps: Steps[T]) -> T:
+    async def in_steps[T](self, steps: Steps[T]) -> T:
         """Take the first step now, and the others between the turns of the replica; return their result."""
         try:
             next(steps)
@@ -147,7 +145,7 @@ class Request:
         except StopIteration as end:
             return cast(T, end.value)
 
-    async def shield(self, work: Awaitable[T]) -> T:
+    async def shield[T](self, work: Awaitable[T]) -> T:
         """Await work that must go on even if the connection ends, such as a change of several steps."""
         result: Future[object] = Future()
         self._scheduler.start(self.name, work, result.set)

@@ -5,7 +5,6 @@ from dataclasses import dataclass, field
 from pathlib import Path
 
 SCALARS = ("Number", "Instance", "Replica", "Replicas", "Time", "Bool", "Span")
-STORAGE = ("durable", "lazy", "volatile")
 
 
 class SpecError(Exception):

@@ -12,9 +12,10 @@ from tests.kit.solo import Solo
 from xxhash import xxh64_intdigest
 
 from fastpaxos_live.codec.ops import op_encode
-from fastpaxos_live.disk.snapshots import living
+from fastpaxos_live.disk.snapshots import living_in
 from fastpaxos_live.reference.commands.request import REPLY, WRITE
 from fastpaxos_live.spec.errors import ERR_NO_SESSION, ERR_NOT_SHORT
+from fastpaxos_live.spec.formats import ENTRIES_VERSION
 from fastpaxos_live.spec.levels import LEVEL_IDLE_SESSIONS, LEVEL_KEPT_REPLIES, LEVEL_SETTLING
 from fastpaxos_live.spec.limits import (
     LONG_REPLY_MS,
@@ -214,7 +215,8 @@ def test_a_snapshot_has_the_sessions(make: Any) -> None:
     probe.feed(request(b"FPL.SESSION", b"OPEN") * 100 + b"".join(asked), T)
     chunks = snapshot(probe)
     assert [(database, count) for _, database, count, _ in chunks] == [(0, 0), (0, 1), (SESSIONS_AT, 100)]
-    assert [one.key for _, database, count, data in chunks[1:] for one in living(database, count, data, T)] == [b"n"]
+    keys = living_in([(database, count, data, ENTRIES_VERSION) for _, database, count, data in chunks[1:]], T)
+    assert [one.key for one in keys] == [b"n"]
     assert all(load(again, chunk) for chunk in chunks)
     again.check()
     assert again.state() == probe.state()

@@ -10,8 +10,9 @@ from tests.core.replica.test_later_commands import Leveled
 from tests.kit import CORES
 from tests.kit.hand import CLIENT, Cell
 
-from fastpaxos_live.config.cell import data_bytes, parse_config, replica_config
+from fastpaxos_live.config.cell import parse_config, replica_config
 from fastpaxos_live.config.memory import DATA_BYTES_MIN, PROCESS_BYTES, data_limit, memory_bytes
+from fastpaxos_live.config.settings import BY_NAME
 from fastpaxos_live.server import monitors
 from fastpaxos_live.spec.limits import REMOVED_KEYS
 
@@ -329,8 +330,9 @@ def test_replicas_on_one_machine_share_its_memory(hosts: tuple[str, ...]) -> Non
         text += f'[[replica]]\nname = "r{i}"\ndata = "{i}"\n'
         text += "".join(f'{use} = "{host}:{port}{i}"\n' for use, port in (("client", 1), ("peer", 2), ("admin", 3)))
     cell = parse_config(text, Path("/c.toml"))
-    assert data_bytes(cell, "r0", 24 * GIB) == 18 * GIB // HOSTS[hosts]
-    assert replica_config(cell, "r0", 1)["memory_bytes_max"] == data_bytes(cell, "r0", memory_bytes())
+    assert cell.computed(BY_NAME["maxmemory"], "r0", 24 * GIB) == 18 * GIB // HOSTS[hosts]
+    default = cell.computed(BY_NAME["maxmemory"], "r0", memory_bytes())
+    assert replica_config(cell, "r0", 1)["memory_bytes_max"] == default
     limited = parse_config(text + "[limits]\nmemory_bytes_max = 5\n", Path("/c.toml"))
     assert replica_config(limited, "r0", 1)["memory_bytes_max"] == 5
 

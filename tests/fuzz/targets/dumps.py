@@ -20,7 +20,7 @@ from fastpaxos_live.codec.rdb_packed import listpack, of_listpack
 from fastpaxos_live.codec.rdb_write import elements
 from fastpaxos_live.codec.reply import bulk
 from fastpaxos_live.codec.slots import key_slot
-from fastpaxos_live.disk.snapshots import living
+from fastpaxos_live.disk.snapshots import living_in
 from fastpaxos_live.disk.tools.dumps import _dumps
 from fastpaxos_live.disk.tools.dumps.snapshot import SHORT_BYTES, Scope
 from fastpaxos_live.ops.migrate.batch import Batch, keys_of, singly
@@ -139,7 +139,7 @@ class Chunks(Target):
             if batch.count:
                 check_batch(batch)
             with suppress(ValueError):  # Python also checks what no reader depends on, such as the order of members
-                assert shown([batch]) == shown(map(found_of, living(0, count, data[:end], 3, version)))
+                assert shown([batch]) == shown(map(found_of, living_in([(0, count, data[:end], version)], 3)))
         for type in KINDS.values():
             with suppress(ValueError):
                 _dumps.members_to_dump(_dumps.records_in(data[24:], 0), type)

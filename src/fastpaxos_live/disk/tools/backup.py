@@ -5,7 +5,7 @@ index of that moment has them all.
 """
 
 from collections.abc import Callable, Generator
-from typing import NamedTuple, Protocol, TypeVar
+from typing import NamedTuple, Protocol
 
 from ..files import Readable
 from ..snapshots import BadSnapshot, Handle, cell_of, check_snapshot
@@ -14,8 +14,6 @@ POLL_S = 0.1
 ATTEMPTS = 4  # the cause of a failure may pass, and a busy replica of an earlier release abandons snapshots
 RETRY_S = 1.0  # between two attempts: space may be free by then, and the log has recorded the commit index
 TIMEOUT_S = 10.0  # for an election, and for a replica that lags or is overloaded
-
-T = TypeVar("T")
 
 
 class Master(NamedTuple):
@@ -67,7 +65,7 @@ def take_snapshot(source: Source, now_s: Callable[[], float]) -> Generator[float
 
     Raises Unavailable, SnapshotFailed.
     """
-    def wait(ask: Callable[[], T | None], is_ready: Callable[[T], bool], trouble: str) -> Generator[float, None, T]:
+    def wait[T](ask: Callable[[], T | None], is_ready: Callable[[T], bool], trouble: str) -> Generator[float, None, T]:
         deadline = now_s() + TIMEOUT_S
         while (answer := ask()) is None or not is_ready(answer):
             if now_s() > deadline:

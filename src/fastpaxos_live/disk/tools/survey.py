@@ -2,7 +2,7 @@
 
 from collections.abc import Callable, Iterator
 from contextlib import suppress
-from typing import NamedTuple
+from typing import Any, NamedTuple
 
 import msgspec
 
@@ -18,7 +18,7 @@ from ..files import Directory, LostState
 from ..groups import BLOCK_BYTES, is_whole, reader_of
 from ..names import META, RESERVE, snapshot_name
 from ..progress import read_moment
-from ..reconstruct import Damage, LogFiles, R, Reconstruction, foreign_log, log_files, reconstruct, replay_config
+from ..reconstruct import Damage, LogFiles, Reconstruction, foreign_log, log_files, reconstruct, replay_config
 from ..removal import log_sets
 from ..segments import SEGMENT_HEADER_BYTES
 from ..snapshots import load_snapshot
@@ -136,7 +136,7 @@ def _read_embedded_log(directory: Directory, files: LogFiles) -> FoundLog:
         last_write=last_write, extra=progress.extra, bare=snapshot.number if snapshot and snapshot.is_bare else 0)
 
 
-def _check_usable(directory: Directory, files: LogFiles, best: Reconstruction[R]) -> None:
+def _check_usable(directory: Directory, files: LogFiles, best: Reconstruction[Any]) -> None:
     meta, position = files.meta, best.found.position
     if best.begins == meta.begins and position < best.found.dirty and not best.unreadable:
         read = reader_of(directory, files.names, meta.segment_bytes)
@@ -146,7 +146,7 @@ def _check_usable(directory: Directory, files: LogFiles, best: Reconstruction[R]
         raise LostState(best.missing)
 
 
-def _found(files: LogFiles, best: Reconstruction[R], log: LogInterface, newest: int, incarnation: int) -> FoundLog:
+def _found(files: LogFiles, best: Reconstruction[Any], log: LogInterface, newest: int, incarnation: int) -> FoundLog:
     # Returns what does not depend on the layer above a log. The two numbers are from before all was committed.
     meta, snapshot = files.meta, best.snapshot
     # A copy of meta.json may be from before the level was raised.

@@ -2,7 +2,7 @@
 
 from collections.abc import Callable, Coroutine
 from contextlib import suppress
-from typing import Any, NamedTuple, TypeVar
+from typing import Any, NamedTuple
 
 from ...codec.ops import op_encode
 from ...interfaces import ClusterState, ReplicaDriver
@@ -14,8 +14,6 @@ from ..runtime import Event, Task
 from .calls import ASK_MASTER, NO_KEY, NOT_MASTER, Refusal, Request, Send, ask
 from .slots import owned
 from .state import Cell, Map, State, map_decode, map_encode
-
-T = TypeVar("T")
 
 _RECORD = packing(spec.StepRecord)
 
@@ -153,12 +151,14 @@ class Reign:
             raise Refusal(NOT_MASTER)
 
     # --- calls
-    async def ask_at(self, address: str, request: Request, kind: type[T], timeout_s: float) -> T:
+    async def ask_at[T](self, address: str, request: Request, kind: type[T], timeout_s: float) -> T:
         """Return the reply of one replica of another cell. Raises Refusal."""
         state = self.applied.state()
         return await ask(self._send, address, state.map.key if state else "", request, kind, timeout_s)
 
-    async def ask(self, request: Request, kind: type[T], timeout_s: float, cell: Cell | None = None) -> tuple[str, T]:
+    async def ask[T](
+        self, request: Request, kind: type[T], timeout_s: float, cell: Cell | None = None
+    ) -> tuple[str, T]:
         """Return the address and the reply of that cell's master, after at most one try at each replica.
 
         `cell` describes one that the map may lack.

@@ -181,10 +181,6 @@ class Hub:
         self.keyspace.choose(letters)
         self.tell_core()
 
-    def limit_tracking(self, keys_max: int) -> None:
-        self.tracking.keys_max = keys_max
-        self.poll()
-
     def announce(self, channel: bytes, message: bytes) -> None:
         """Deliver a message of this replica itself, but not to the pattern `*`: applications don't expect it there."""
         if self.channels.has_subscribers() or any(self.channels.overhearers):

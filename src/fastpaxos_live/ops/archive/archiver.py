@@ -13,7 +13,6 @@ from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing, suppress
 from functools import partial
 from threading import Event
-from typing import TypeVar
 
 import redis
 import structlog
@@ -46,8 +45,6 @@ from .store import Store, StoreFailed
 from .upkeep import BASE_TIMES, COPY_RETRY_S, EXPIRE_S, Counts, Options, Shared, Upkeep
 
 __all__ = ["BASE_TIMES", "COPY_RETRY_S", "EXPIRE_S", "Archiver", "Counts", "FoundedAnew", "Options", "OtherHistory"]
-
-T = TypeVar("T")
 
 ROUND_S = 1.0  # so there is at most one small object a second
 RETRY_S = 0.25
@@ -145,7 +142,7 @@ class Archiver:
         if self._stop.is_set():
             raise _Stopped
 
-    def _retried(self, attempt: Callable[[], T]) -> T:
+    def _retried[T](self, attempt: Callable[[], T]) -> T:
         while True:
             try:
                 result = attempt()

@@ -16,7 +16,7 @@ from collections.abc import Callable, Iterable, Iterator
 from contextlib import contextmanager, suppress
 from datetime import timedelta
 from itertools import count
-from typing import Any, TypeVar
+from typing import Any
 
 import obstore
 from obstore.exceptions import AlreadyExistsError, BaseError, NotFoundError, PreconditionError
@@ -36,8 +36,6 @@ from .bucket_errors import (
 )
 from .bucket_settings import check_variables, client_options
 from .errors import StoreFailed
-
-T = TypeVar("T")
 
 PART_BYTES, PARTS_MAX = 8 << 20, 9000  # S3 takes 10,000 parts, of at least 5 MiB
 PARTS_AT_ONCE = 2
@@ -110,7 +108,7 @@ class Bucket:
         except _FAILURES as error:
             raise StoreFailed(f"{self.url}/{name}: {reason_of(error)}") from None
 
-    def _request(self, name: str, attempt: Callable[[Any], T], sent_bytes: int = 0, kind: str = "") -> T:
+    def _request[T](self, name: str, attempt: Callable[[Any], T], sent_bytes: int = 0, kind: str = "") -> T:
         """Return the result of an attempt with a client, which is repeated after transient errors.
 
         Requests of one kind take about equally long: a store lists `log/` in a minute, and reads from it at once.

@@ -3,10 +3,6 @@
 import resource
 from collections.abc import Callable
 from concurrent.futures import Future, ThreadPoolExecutor
-from typing import TypeVar
-
-T = TypeVar("T")
-R = TypeVar("R")
 
 THREAD_BYTES = 72 << 20  # of address space: a stack, and an arena of glibc's malloc
 SHARE = 8  # a pool takes at most this part of a limited address space
@@ -20,7 +16,7 @@ class Pool:
         most = size if limit == resource.RLIM_INFINITY else max(1, limit // (SHARE * THREAD_BYTES))
         self._threads = ThreadPoolExecutor(min(size, most))
 
-    def submit(self, work: Callable[[T], R], item: T) -> Future[R]:
+    def submit[T, R](self, work: Callable[[T], R], item: T) -> Future[R]:
         try:
             return self._threads.submit(work, item)
         except RuntimeError:  # no thread can start; after the shutdown, each further call ends here, too

@@ -23,7 +23,7 @@ from ...server.files import OsDirectory
 from ...text import Address
 from .. import feedback
 from ..cluster.cells import Remote
-from ..cluster.layout import only_one, owners_in, remote_of, surveyed
+from ..cluster.layout import only_one, owners_in, surveyed
 from ..errors import CommandFailed
 from ..files import lack_of_room, read, refuse_existing, unwinding
 from ..readers import AGENT
@@ -74,7 +74,7 @@ def _fetch_cells(replica: Address, info: Info, folder: Path, limit: float | None
     A file of any time has all earlier writes to the slots that its map gives it. So only those whose slots have changed
     are taken again.
     """
-    cells = [remote_of(info)]
+    cells = [Remote.around(info)]
     handles: dict[Path, Handle] = {}
     maps: dict[Path, Map] = {}
     for _ in range(_ROUNDS):

@@ -3,7 +3,6 @@
 from collections.abc import Iterable
 from contextlib import closing, suppress
 
-from ...client.login import Login
 from ...host.cluster.calls import Look, Refusal
 from ...host.cluster.plans import claims
 from ...host.cluster.slots import Ranges
@@ -37,11 +36,6 @@ def check_has_map(info: Info) -> None:
         raise CommandFailed(
             f"cell {info['cell']} is meant for a cluster, and is in none: it is new, or has lost its data and needs "
             f"{REPAIR}. Name another cell")
-
-
-def remote_of(info: Info, login: Login | None = None) -> Remote:
-    """Return the cell of the replica with this INFO, with a view. Raises CommandFailed."""
-    return Remote.around(info, login)
 
 
 def surveyed(known: Iterable[Remote]) -> Cluster:

@@ -1,6 +1,6 @@
 """Finds the cells of a cluster from one of them, and asks all at once. The right `+info` is enough for most of it."""
 
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Callable, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing, suppress
 from dataclasses import dataclass, field
@@ -14,6 +14,7 @@ from ...host.cluster import calls
 from ...host.cluster.slots import Slots, shared
 from ...spec.cluster import CELLS_MAX
 from ...text import Address, parse_address
+from ..migrate.read.extras import libraries_of
 from ..remote.identity import stranger
 from ..remote.query import Asker, Info, Member, best_informed, find_master, members_of
 
@@ -175,9 +176,3 @@ def _users(client: redis.Redis) -> dict[bytes, bytes]:
     # The default user is each cell's own: `cluster add` does not copy it.
     lines = (line.split(b" ", 2) for line in client.execute_command("ACL", "LIST"))
     return {name: rules for _, name, rules in lines if name != b"default"}
-
-
-def libraries_of(client: redis.Redis) -> dict[bytes, bytes]:
-    replies: Iterable[Any] = client.execute_command("FUNCTION", "LIST", "WITHCODE")
-    rows = (one if isinstance(one, dict) else dict(zip(one[::2], one[1::2], strict=True)) for one in replies)
-    return {row[b"library_name"]: row[b"library_code"] for row in rows}

@@ -8,7 +8,7 @@ Larger collections, streams and hashes with fields that expire travel alone, as 
 in JSON, a stream's messages stay packed in runs of up to 100, which become XADDs or the nodes of a dump.
 """
 
-from collections.abc import Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 
 from ...disk.snapshots import Entry
 from ...disk.tools.dumps._dumps import Batch as Batch
@@ -18,6 +18,20 @@ from .compound import Compound, Items
 def count_of(found: object) -> int:
     """Return the number of keys in a batch, or 1 for a single key."""
     return found.count if isinstance(found, Batch) else 1
+
+
+def grouped[P](parts: Iterable[P], size_of: Callable[[P], int], keys_max: int, bytes_max: int) -> Iterator[list[P]]:
+    """Yield batches and single keys in lists, each of which ends as soon as it has that many keys or bytes."""
+    group: list[P] = []
+    count = size = 0
+    for part in parts:
+        group.append(part)
+        count, size = count + count_of(part), size + size_of(part)
+        if count >= keys_max or size >= bytes_max:
+            yield group
+            group, count, size = [], 0, 0
+    if group:
+        yield group
 
 
 def keys_of(batch: Batch) -> list[Entry | Compound]:

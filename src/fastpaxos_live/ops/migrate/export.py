@@ -8,8 +8,8 @@ from .. import feedback
 from ..files import ReadFile
 from .batch import Batch
 from .compound import Compound
-from .libraries import LEFT_OUT
 from .read.snapshot import own_keys
+from .read.tally import LEFT_OUT
 
 
 def keys_of(files: list[ReadFile]) -> Iterator[Batch | Entry | Compound]:

@@ -2,7 +2,6 @@
 
 import time
 from collections.abc import Callable, Iterable, Iterator
-from typing import TypeVar
 
 import redis
 
@@ -10,8 +9,6 @@ from ...client.login import Login
 from ...text import Address
 from .identity import Answer, stranger
 from .retries import PATIENCE_S, retried
-
-T = TypeVar("T")
 
 PAUSE_S = 0.05  # between two attempts
 
@@ -63,7 +60,7 @@ class RemoteCell:
             self.named = answer
         return stranger(answer, self.named)
 
-    def at_master(self, attempt: Callable[[], T], patience_s: float | None = None) -> T:
+    def at_master[T](self, attempt: Callable[[], T], patience_s: float | None = None) -> T:
         """Return the result of an attempt, which is repeated as `retried` says."""
         return retried(attempt, self.after_failure, self.patience_s if patience_s is None else patience_s)
 

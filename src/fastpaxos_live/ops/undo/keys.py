@@ -5,7 +5,7 @@ from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import dataclass, field
 from itertools import repeat
 from operator import eq, not_
-from typing import Any, TypeVar
+from typing import Any
 
 import redis
 
@@ -30,7 +30,6 @@ NAMED_MAX = 10  # keys of each outcome
 
 Part = Batch | Entry | Compound
 """Some short keys, or a single one."""
-P = TypeVar("P", bound=Part | Packed)
 Show = Callable[[str], None]
 
 
@@ -162,7 +161,9 @@ class Writer:
                 else:
                     yield found
 
-    def ask(self, command: bytes, parts: Sequence[P], *, may_fail: bool = False) -> list[tuple[P, list[Any]]]:
+    def ask[P: Part | Packed](
+        self, command: bytes, parts: Sequence[P], *, may_fail: bool = False
+    ) -> list[tuple[P, list[Any]]]:
         """Send a command for each key. Return the keys, perhaps in other batches, with their replies."""
         head = b"*2\r\n$%d\r\n%b\r\n" % (len(command), command)
         return self._ask(parts, lambda part: requests_for(repeat(head), names_in(part)), may_fail)

@@ -9,7 +9,7 @@ from ...disk.tools.dumps._dumps import Batch, Patterns
 from ...spec.cluster import SLOTS_OF_CLUSTER
 from ...spec.limits import PATTERN_BYTES_MAX
 from ...text import InputError
-from ..migrate.batch import count_of
+from ..migrate.batch import grouped
 
 BATCH_KEYS, BATCH_BYTES = 5000, 1 << 20  # of a group, which is one pipeline
 RECORD_BYTES = 100  # that Python takes for a member of a collection, besides its text
@@ -51,16 +51,7 @@ class Selection:
 
 def groups(parts: Iterable[Batch | Entry]) -> Iterator[list[Batch | Entry]]:
     """Yield the keys in lists with a limited size."""
-    group: list[Batch | Entry] = []
-    count = size = 0
-    for part in parts:
-        group.append(part)
-        count, size = count + count_of(part), size + _size_of(part)
-        if count >= BATCH_KEYS or size >= BATCH_BYTES:
-            yield group
-            group, count, size = [], 0, 0
-    if group:
-        yield group
+    return grouped(parts, _size_of, BATCH_KEYS, BATCH_BYTES)
 
 
 def _size_of(part: Batch | Entry) -> int:

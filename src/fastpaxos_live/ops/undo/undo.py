@@ -16,8 +16,8 @@ from ...host.cluster.slots import Slots, each, runs
 from ...spec.cluster import SLOTS_OF_CLUSTER
 from ...spec.limits import INSTANCE_MAX, USERS_AT
 from .. import feedback
-from ..cluster.cells import Cluster
-from ..cluster.layout import is_in_cluster, remote_of
+from ..cluster.cells import Cluster, Remote
+from ..cluster.layout import is_in_cluster
 from ..errors import CommandFailed
 from ..migrate.batch import Batch, count_of
 from ..migrate.write.importer import cells_of, target_of
@@ -123,7 +123,7 @@ def _writing[T](
     assert named.address is not None, "the history belongs to a running cell"
     target = Target(named.address) if one_cell else target_of(str(named.address), is_dry)
     if isinstance(target, Target) and is_in_cluster(target.info):
-        with closing(Cluster([own := remote_of(target.info)])) as cluster:
+        with closing(Cluster([own := Remote.around(target.info)])) as cluster:
             cluster.check_service()
         selection.slots = {*each(claims(own.view))}
     writer = Writer(target, replaces=replaces, is_dry=is_dry)

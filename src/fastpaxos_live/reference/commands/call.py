@@ -154,11 +154,11 @@ class Call:
         """Return whether a word is this option, in any case. A missing word is none."""
         return at < len(self.words) and option_of(self.words[at]) == option
 
-    def integer(self, at: int) -> int:
+    def integer(self, at: int, error: bytes = ERR_INTEGER) -> int:
         """Return a word as an integer. Raises Refused."""
         number = parse_integer(self.words[at])
         if number is None:
-            raise Refused(ERR_INTEGER)
+            raise Refused(error)
         return number
 
     def random(self) -> int:

@@ -53,11 +53,6 @@ def _open(call: Call, at: int, kind: int) -> Collection | None:
     return c
 
 
-def new_collection(call: Call, kind: int) -> Collection:
-    """Return an empty collection that belongs to no key, for `store`."""
-    return Collection(kind)
-
-
 def commit(call: Call, c: Collection, event: int) -> None:
     """Store the changes of an opened collection, if it has any, and report the event.
 
@@ -98,7 +93,7 @@ def report(call: Call, at: int, event: int) -> None:
 
 
 def store(call: Call, at: int, c: Collection, event: int, deadline: int = 0) -> None:
-    """Give a key a collection from `new_collection`, whatever it had; without members, delete the key.
+    """Give a key a collection that belongs to no key, whatever it had; without members, delete the key.
 
     Neither that collection nor the key's former one may be used afterwards.
     """

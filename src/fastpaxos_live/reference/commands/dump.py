@@ -3,6 +3,7 @@
 from contextlib import suppress
 
 from ...codec import fields
+from ...codec.collection import Collection
 from ...codec.dump_items import (
     KINDS,
     NAMES,
@@ -49,7 +50,7 @@ from ...spec.types.dump import (
     RESTORE_TYPE_MASK,
 )
 from .call import Call
-from .collections import new_collection, store, visible
+from .collections import store, visible
 from .options import Options
 from .request import Encoded, Refused, Request, option_of
 from .streams_args import afforded_bytes
@@ -147,7 +148,7 @@ def run_restore_words(call: Call) -> bytes:
     [key] = call.keys
     if call.flags & FLAG_NX and call.store.find(key) is not None:
         return ERR_BUSY
-    c = new_collection(call, call.flags >> RESTORE_TYPE_AT & RESTORE_TYPE_MASK)
+    c = Collection(call.flags >> RESTORE_TYPE_AT & RESTORE_TYPE_MASK)
     is_timed, offset_ms = call.opcode == OP_RESTORE_FIELDS, call.all.shared.offset_ms
     try:
         items = fields_of_words(call.words, offset_ms) if is_timed else items_of_words(c.type, call.words)

@@ -3,6 +3,7 @@
 from math import sqrt
 from typing import NamedTuple
 
+from ...codec.collection import Collection
 from ...codec.ops import Operation
 from ...codec.reply import array, bulk, integer
 from ...spec.collections import TYPE_ZSET
@@ -34,7 +35,7 @@ from ...spec.types.geo import (
 )
 from ..store.store import Store
 from .call import Call
-from .collections import collection, new_collection
+from .collections import collection
 from .geo import distance_reply, position_reply, word_position, word_unit_m
 from .geo_grid import Position, covering, position_of_score, whole
 from .geo_polygon import centroid, encloses, polygon_cells
@@ -259,7 +260,7 @@ def run_geosearch(call: Call) -> bytes:
     call.afford(search.visits + each * len(found), len(found) if stores else 0, sum(len(one.member) for one in found))
     if not stores:
         return array([search.reply(one) for one in found])
-    result = new_collection(call, TYPE_ZSET)
+    result = Collection(TYPE_ZSET)
     for one in found:
         result.put_score(one.member, one.distance_m / search.unit_m if search.stores_distance else one.score)
     if call.opcode == OP_GEOSEARCHSTORE:

@@ -18,7 +18,7 @@ from ...spec.operations import CHANGED_MAX, HANDLED_VISIT, LOOKUP_VISITS, REPLY_
 from ...spec.types.hashes import SHOWS_MEMBERS
 from ...spec.types.sets import ERR_SETS_LIMIT, ERR_SETS_NUMKEYS, OP_SINTERCARD, SETS_DIFF, SETS_INTER, SETS_UNION
 from .call import Call
-from .collections import collection, commit, new_collection, store, type_at
+from .collections import collection, commit, store, type_at
 from .hashes_sets import all_members
 from .options import Options
 from .request import Encoded, Refused, Request
@@ -99,7 +99,7 @@ def _sources(call: Call, first: int) -> list[Collection]:
 def _union(call: Call, sets: list[Collection], apart: Collection | None = None) -> Collection:
     """Return the union of the sets, without the members of `apart`."""
     call.afford(sum(c.count for c in sets), 0, sum(c.total_bytes for c in sets))
-    union = new_collection(call, TYPE_SET)
+    union = Collection(TYPE_SET)
     for record in (record for c in sets if c is not apart for record in c.walk()):
         if apart is not None and apart.get(record.member) is not None:
             continue
@@ -163,7 +163,7 @@ def run_scombinestore(call: Call) -> bytes:
     else:
         members = _filtered(call, _sources(call, 1))
         call.afford(0, len(members), 0)
-        made, event = new_collection(call, TYPE_SET), EVENT_SDIFFSTORE if call.flags == SETS_DIFF else EVENT_SINTERSTORE
+        made, event = Collection(TYPE_SET), EVENT_SDIFFSTORE if call.flags == SETS_DIFF else EVENT_SINTERSTORE
         for member in members:
             made.put(member)
     count = made.count

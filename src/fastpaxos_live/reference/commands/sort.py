@@ -14,7 +14,7 @@ from ...spec.operations import READS
 from ...spec.types import sort as spec
 from ..store.store import Store
 from .call import Call, Handled
-from .collections import collection, field_named, new_collection, store, string_named, type_at
+from .collections import collection, field_named, store, string_named, type_at
 from .options import Options
 from .request import Encoded, Refused, Request, option_of
 
@@ -158,7 +158,7 @@ def run_sort(call: Call) -> bytes:
 
 
 def run_sortstore(call: Call) -> bytes:
-    results, made = _Sorting(call).results(), new_collection(call, TYPE_LIST)
+    results, made = _Sorting(call).results(), Collection(TYPE_LIST)
     for rank, value in enumerate(results):
         made.insert(rank, value or b"")
     call.changed(len(results) or type_at(call, 1) != TYPE_NONE)

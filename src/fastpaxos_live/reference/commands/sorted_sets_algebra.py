@@ -23,7 +23,7 @@ from ...spec.types.sorted_sets import (
     ZSET_INTER,
 )
 from .call import Call
-from .collections import collection, new_collection, type_at
+from .collections import collection, type_at
 from .options import Options
 from .request import Encoded, Refused, Request, option_of
 from .sorted_sets import members_reply, store_result, word_score
@@ -179,7 +179,7 @@ def visits_zcombine(call: Call) -> int:
 
 def run_zcombine(call: Call) -> bytes:
     combination = _Combination(call)
-    result = new_collection(call, TYPE_ZSET)
+    result = Collection(TYPE_ZSET)
     if call.flags & ZSET_DIFF:
         combination.subtract(result)
         event = EVENT_ZDIFFSTORE

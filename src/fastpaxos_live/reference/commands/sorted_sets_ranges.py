@@ -25,7 +25,7 @@ from ...spec.types.sorted_sets import (
     ZSET_REVERSE,
 )
 from .call import Call
-from .collections import collection, commit, new_collection
+from .collections import collection, commit
 from .options import Options
 from .request import Refused
 from .sorted_sets import afford_range, members_reply, store_result
@@ -145,7 +145,7 @@ def run_zrange(call: Call) -> bytes:
 def run_zrangestore(call: Call) -> bytes:
     members, first, end = _find(call, _options(call))
     afford_range(call, members, first, end, False, True)
-    result = new_collection(call, TYPE_ZSET)
+    result = Collection(TYPE_ZSET)
     for record in members.slice(first, end):
         result.put_score(record.member, record.score)
     return store_result(call, 0, result, EVENT_ZRANGESTORE, 1)

@@ -4,7 +4,7 @@ from dataclasses import dataclass
 
 from ...codec import streams_records as records
 from ...codec.collection import Collection
-from ...codec.integer import INTEGER_MAX, parse_integer
+from ...codec.integer import INTEGER_MAX
 from ...codec.reply import OK, array, integer
 from ...codec.streams_records import Consumer, Group, Pending
 from ...spec import events
@@ -210,13 +210,6 @@ class _Claim:
     last: int = 0  # LASTID
 
 
-def _number(call: Call, at: int, error: bytes) -> int:
-    number = parse_integer(call.words[at])
-    if number is None:
-        raise Refused(error)
-    return number
-
-
 def is_idle(call: Call, pending: Pending, idle_ms: int) -> bool:
     """Return whether an entry was last delivered at least so long ago."""
     return idle_ms <= 0 or pending.delivered_ms <= call.time_ms - idle_ms
@@ -269,7 +262,7 @@ def _claim_options(call: Call, at: int, claim: _Claim) -> None:
 
 def run_xclaim(call: Call) -> bytes:
     c, group = named_group(call)
-    claim = _Claim(_number(call, 2, spec.ERR_XCLAIM_MIN_IDLE), call.time_ms)
+    claim = _Claim(call.integer(2, spec.ERR_XCLAIM_MIN_IDLE), call.time_ms)
     ids = []
     for word in call.words[3:]:
         if (id := parse_id(word)) is None:
@@ -298,7 +291,7 @@ def run_xclaim(call: Call) -> bytes:
 
 def _search_options(call: Call) -> tuple[_Claim, int, int]:
     # With the lowest ID, and how many entries XAUTOCLAIM claims or drops at most.
-    claim = _Claim(_number(call, 2, spec.ERR_XAUTOCLAIM_MIN_IDLE), call.time_ms)
+    claim = _Claim(call.integer(2, spec.ERR_XAUTOCLAIM_MIN_IDLE), call.time_ms)
     low, count, options = edge_id(call.words[3], False), spec.STREAM_CLAIMS, Options(call.words, 4)
     while options.left:
         if options.take(b"COUNT", 1):

@@ -25,7 +25,7 @@ instance of the pop, and then for one turn. XREAD is not held: its reply has to 
 
 from collections.abc import Callable
 
-from ...codec.ops import op_code, op_count, op_decode, op_inner, op_size
+from ...codec.ops import op_code, op_count, op_decode, op_request, op_size
 from ...codec.reply import array, bulk, null_array
 from ...spec.limits import WORK_REQUEST
 from ...spec.operations import BLOCKS, FLAG_BLOCKS, OP_SESSION
@@ -58,18 +58,14 @@ from .tap import Tap
 from .waiters import Waiters
 
 
-def _pop_at(operation: bytes) -> int:
-    return op_inner(operation, 0) if op_code(operation, 0) == OP_SESSION else 0
-
-
 def _pop_of(operation: bytes) -> bytes:
-    at = _pop_at(operation)
+    at = op_request(operation)
     return operation[at : at + op_size(operation, at)]
 
 
 def may_block(operation: bytes) -> bool:
     """Return whether the request of this operation waits if it finds nothing. In a MultiOp none does."""
-    at = _pop_at(operation)
+    at = op_request(operation)
     return op_code(operation, at) in BLOCKS and operation[at + 17] & FLAG_BLOCKS > 0
 
 
@@ -196,7 +192,7 @@ class Blocking:
         return True
 
     def _send(self, client: Client) -> bool:
-        at, arg = _pop_at(client.data) + 8, (-1 - client.attempt).to_bytes(8, "little", signed=True)
+        at, arg = op_request(client.data) + 8, (-1 - client.attempt).to_bytes(8, "little", signed=True)
         client.data = client.data[:at] + arg + client.data[at + 8 :]
         return self.execute_once(client)
 

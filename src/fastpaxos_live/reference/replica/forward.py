@@ -8,6 +8,7 @@ their outcome is unknown, and the connection ends. Requests that still waited fo
 from typing import Protocol
 
 from ...codec.frames import Frame, frame_decode
+from ...codec.reply import encode_request
 from ...spec.errors import ERR_NOT_DONE
 from ...spec.formats import (
     HEADER_BYTES,
@@ -69,7 +70,7 @@ def request_of(client: Client) -> bytes:
     if is_exec(client):  # its operation, in arguments that are not too long for a request
         most = min(client.parser.value_bytes_max, VALUE_BYTES_MAX)  # the master may have the lower default
         args = [FORWARDED_EXEC, *(client.data[at : at + most] for at in range(0, len(client.data), most))]
-    return b"*%d\r\n" % len(args) + b"".join(b"$%d\r\n%b\r\n" % (len(arg), arg) for arg in args)
+    return encode_request(*args)
 
 
 class _Resuming(Protocol):

@@ -36,12 +36,8 @@ class Timing:
         times = sorted(self.histogram)
         return times, [*accumulate(map(self.histogram.__getitem__, times))]
 
-    def percentile_us(self, percent: float) -> int:
-        """Return the time within which that share of the calls was answered. The histogram must not be empty."""
-        return self.percentiles_us((percent,))[0]
-
     def percentiles_us(self, percents: tuple[float, ...]) -> tuple[int, ...]:
-        """Return `percentile_us` for each of these."""
+        """Return the times within which these shares of the calls were answered. The histogram must not be empty."""
         if self._known[0] != percents:
             times, calls = self._cumulative()
             self._known = percents, tuple([times[bisect_left(calls, calls[-1] * one / 100)] for one in percents])

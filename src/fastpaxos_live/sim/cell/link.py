@@ -34,14 +34,6 @@ class Error(bytes):
     """An error reply, without the minus sign."""
 
 
-def encode(*words: bytes) -> bytes:
-    """Encode a request."""
-    parts = [b"*%d" % len(words)]
-    for word in words:
-        parts += b"$%d" % len(word), word
-    return b"\r\n".join(parts) + b"\r\n"
-
-
 def decode(data: bytes | bytearray, at: int, resp: int = 2) -> tuple[object, int] | None:
     """Return the reply at `at` and the offset of the next one, or None if it is not complete.
 

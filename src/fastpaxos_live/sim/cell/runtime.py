@@ -10,7 +10,7 @@ from collections.abc import Callable
 from contextlib import nullcontext
 from dataclasses import dataclass, replace
 from random import Random
-from typing import Any, TypeVar
+from typing import Any
 
 from ...disk.datadir import InstallFailed
 from ...disk.scrub import Damaged
@@ -27,7 +27,6 @@ PINNED_LEASES = 10  # a snapshot that a peer fetches is kept this long
 FACTS_AGE_LEASES = 3.5  # for which the facts of a peer count; they are sent once a lease
 LATE = 0.2  # a timer fires late by up to this share of its delay, so that replicas do not run in lockstep
 
-T = TypeVar("T")
 Queue = deque[tuple[int, Job[Any]]]
 """The jobs of a thread, each with the true time at which it is done."""
 
@@ -170,7 +169,7 @@ class VirtualRuntime:
             self._work(job.handle, until)
         self.busy_until = max(self.busy_until, until)
 
-    def timed(self, work: Callable[[], T]) -> tuple[T, float]:
+    def timed[T](self, work: Callable[[], T]) -> tuple[T, float]:
         step_us = self._world.plan.snapshot_step_us
         self.busy_until = self._true_now() + step_us
         return work(), step_us / 1e6

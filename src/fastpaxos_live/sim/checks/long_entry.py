@@ -6,7 +6,8 @@ from itertools import permutations
 from random import Random
 from typing import TYPE_CHECKING
 
-from ..cell.link import Link, encode
+from ...codec.reply import encode_request
+from ..cell.link import Link
 from .invariants import Violation
 from .requests import Request
 
@@ -54,7 +55,7 @@ def check_long_entry(world: World, advance: Callable[[int], None]) -> None:
     for node in voters:
         node.writer.byte_us = random.random() * WRITE_US_MAX / len(value)
     world.count("long_entry")
-    _Writer(world, master, encode(b"SET", KEY, value))
+    _Writer(world, master, encode_request(b"SET", KEY, value))
     if kills:
         # Just after its way, all may have accepted it, so that each promise carries it.
         advance(world.now + int(way_us * random.choice((random.uniform(0.2, 0.9), 1.05))))

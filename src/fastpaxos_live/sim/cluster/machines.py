@@ -7,6 +7,7 @@ from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, replace
 from typing import Any, cast
 
+from ...codec.reply import encode_request
 from ...host.cluster import calls
 from ...host.cluster.agent import Agent
 from ...host.cluster.calls import Refusal, View
@@ -20,7 +21,7 @@ from ...host.pushes.driver import Driver
 from ...host.pushes.hub import Hub
 from ...peers.seats import Membership
 from ..cell.clock import WALL_MS
-from ..cell.link import decode, encode
+from ..cell.link import decode
 from ..cell.site import DELAY_US, LEASE_US, Server, Site
 from ..cell.world import World
 from ..checks.invariants import Violation
@@ -90,7 +91,7 @@ class Machine(Server):
     def execute(self, *words: bytes) -> object:
         """Return the reply to a client's request."""
         self._replies.clear()
-        self.ask(0, encode(*words))
+        self.ask(0, encode_request(*words))
         self._machines.wait(lambda: not self._replies and f"{self} does not answer {words}", 4 * DELAY_US)
         return cast(tuple[object, int], decode(self._replies, 0))[0]
 

@@ -3,9 +3,10 @@
 from collections import deque
 from random import Random
 
+from ...codec.reply import encode_request
 from ...host.runtime import Event, sleep
 from ...spec.limits import SESSION_MS
-from ..cell.link import Error, Link, decode, encode
+from ..cell.link import Error, Link, decode
 from ..checks.invariants import Violation
 from ..checks.requests import Request
 from .cells import Cell, Cells
@@ -49,7 +50,7 @@ class Connection:
         assert self.link is not None
         self._replies, self._wanted = [], len(commands)
         self._answered.clear()
-        self.link.send(b"".join(encode(*words) for words in commands))
+        self.link.send(b"".join(encode_request(*words) for words in commands))
         await self._answered.wait(waits_s + 3 * self.world.plan.lease_us / 1e6)
         if len(self._replies) < self._wanted:
             self.close()

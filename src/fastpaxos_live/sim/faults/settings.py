@@ -5,10 +5,11 @@ from collections.abc import Callable, Iterable
 from functools import partial
 from typing import TYPE_CHECKING
 
+from ...codec.reply import encode_request
 from ...disk.datadir import has_lost_unsynced, read_meta
 from ...disk.files import LostState
 from ...host.settings import ALWAYS, BATCH_BYTES, BATCH_REQUESTS, FSYNC_POLICY, TRIAL_UNTIL, WINDOW, tried_in
-from ..cell.link import Link, decode, encode
+from ..cell.link import Link, decode
 from ..cell.plan import WINDOWS
 from ..checks.invariants import Violation
 from ..checks.requests import Request
@@ -36,7 +37,7 @@ class _Operator:
         self._reply = b""
         self.link: Link | None = Link(self, node)
         self.link.post("open_client", self.link)
-        self.link.send(encode(b"FPL.CONFIG", *map(str.encode, words)))
+        self.link.send(encode_request(b"FPL.CONFIG", *map(str.encode, words)))
 
     def on_data(self, link: Link, data: bytes) -> None:
         self._reply += data

@@ -22,9 +22,10 @@ from itertools import accumulate
 from random import Random
 from typing import TYPE_CHECKING, Any
 
+from ...codec.reply import encode_request
 from ...spec.errors import ERR_WITNESS
 from ...spec.eviction import POLICY_VOLATILE
-from ..cell.link import Error, Link, decode, encode
+from ..cell.link import Error, Link, decode
 from ..cell.plan import ALWAYS_MOVED
 from ..checks.excuses import Excuse
 from ..checks.handover import check_unnoticed
@@ -129,7 +130,7 @@ class Client:
         requests = list(self._selecting(requests))
         self.asked.extend(requests)
         self.world.history += [request for request in requests if request.kind not in TO_QUEUE]
-        self.link.send(b"".join([encode(*request.words()) for request in requests]))
+        self.link.send(b"".join([encode_request(*request.words()) for request in requests]))
 
     def _text(self, key: bytes) -> bytes:
         self.writes += 1

@@ -10,10 +10,11 @@ from functools import partial
 from random import Random
 from typing import TYPE_CHECKING, Any
 
+from ...codec.reply import encode_request
 from ...spec.levels import LEVEL_RECEIPTS
 from ...spec.limits import CLOCK_BOUND_MS
 from ...spec.pushes import REMIND_US
-from ..cell.link import Error, Link, decode, encode
+from ..cell.link import Error, Link, decode
 from ..checks.handover import check_unnoticed
 from ..checks.invariants import Violation
 from ..checks.messages import Messages, Published, Subscription
@@ -82,7 +83,7 @@ class Pushed:
         """Send requests, each with the function that takes its reply."""
         self._heard_at = self.world.now
         self.readers += [reader for _, reader in requests]
-        self.link.send(b"".join(encode(*words) for words, _ in requests))
+        self.link.send(b"".join(encode_request(*words) for words, _ in requests))
 
     def on_closed(self, link: Link) -> None:
         if link is self.link:

@@ -4,7 +4,8 @@ from collections import deque
 from random import Random
 from typing import TYPE_CHECKING, Any
 
-from ..cell.link import Error, Link, decode, encode
+from ...codec.reply import encode_request
+from ..cell.link import Error, Link, decode
 from ..checks.feed import Cursor, Followed, Taken
 from ..checks.invariants import Violation
 from ..checks.requests import DATABASES, TYPED_DATABASE, Request
@@ -56,7 +57,7 @@ class Watcher:
                 return self._leave()
             self.link.post("open_client", self.link)
         self._is_judged = not (self.doubts_damaged and self.link.node.damage)
-        self.link.send(encode(b"SELECT", b"%d" % self.database) + encode(*self._words))
+        self.link.send(encode_request(b"SELECT", b"%d" % self.database) + encode_request(*self._words))
         world.after(5 * world.plan.lease_us + self.random.randrange(500_000), self._on_timeout, self._calls)
 
     def _next(self) -> list[bytes]:

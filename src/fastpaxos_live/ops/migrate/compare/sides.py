@@ -10,10 +10,9 @@ from ....text import Url, escape, is_url
 from ... import feedback
 from ...errors import CommandFailed
 from ..batch import Batch
-from ..libraries import LEFT_OUT
 from ..read import files, server
 from ..read.source import is_address, url_of
-from ..read.tally import TOO_LONG, Found, Tally, key_text, now_ms
+from ..read.tally import LEFT_OUT, TOO_LONG, Found, Tally, key_text, now_ms
 from .comparison import SIDES, Comparison, Difference, differing_libraries, first_of_each_kind
 
 STEP_KEYS = 5000  # of one side, before it is the other's turn

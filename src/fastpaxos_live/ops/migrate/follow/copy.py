@@ -4,7 +4,6 @@ import threading
 import time
 from collections.abc import Callable, Iterable, Iterator
 from contextlib import suppress
-from typing import TypeVar
 
 import redis
 from xxhash import xxh3_64_hexdigest
@@ -27,8 +26,6 @@ from .sieve import Sieve
 from .source import Mark, Shard, Source
 from .steps import COMMANDS_MAX, FLUSHES, FUNCTION, IDEMPOTENT, MIGRATIONS, Anew, Step, Stopped, described
 from .stream import Stream
-
-T = TypeVar("T")
 
 WAIT_S = 0.1  # for news, at a time
 RETRY_S = 60.0  # for a source that is away
@@ -162,7 +159,7 @@ class Copy:
         self._arrived.clear()
 
     # --- breaks
-    def _surely(self, work: Callable[[], T]) -> T | None:
+    def _surely[T](self, work: Callable[[], T]) -> T | None:
         # Returns None if it had to link up again instead.
         try:
             return work()
@@ -286,7 +283,7 @@ class Copy:
         self._apply(flush, void)
         count = 0
 
-        def counted(keys: Iterable[T]) -> Iterator[T]:
+        def counted[T](keys: Iterable[T]) -> Iterator[T]:
             nonlocal count
             for key in keys:
                 count += count_of(key)

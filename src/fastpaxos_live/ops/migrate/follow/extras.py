@@ -7,7 +7,7 @@ libraries, as it does at each start and at the cutover. No stream has the users.
 
 from ... import feedback
 from ...errors import CommandFailed
-from ..read.extras import Extras
+from ..read.extras import Extras, libraries_in
 from ..read.tally import Tally
 from ..report import Report
 from ..write.extras import copy_libraries, copy_users
@@ -28,9 +28,7 @@ def check_whole(tally: Tally) -> None:
 
 def libraries_at(cell: Destination) -> dict[bytes, bytes]:
     """Return the code of each library of the cell. Raises CommandFailed."""
-    replies = cell.ask("FUNCTION", "LIST", "WITHCODE")
-    rows = (row if isinstance(row, dict) else dict(zip(row[::2], row[1::2], strict=True)) for row in replies)
-    return {row[b"library_name"]: row[b"library_code"] for row in rows}
+    return libraries_in(cell.ask("FUNCTION", "LIST", "WITHCODE"))
 
 
 def mirror_libraries(source: Source, cells: Destinations) -> Tally:

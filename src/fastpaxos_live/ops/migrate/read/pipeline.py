@@ -10,7 +10,6 @@ import redis
 
 from ....disk.tools.dumps._dumps import replies_in, requests_for
 
-LINE_BYTES_MAX = 1 << 16  # of a reply that is one line, as in `replies_in`
 RECEIVE_BYTES = 1 << 16
 
 

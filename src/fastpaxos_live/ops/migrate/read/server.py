@@ -35,8 +35,8 @@ from ....spec.collections import FIELD_DEADLINE_MAX
 from ....spec.limits import DATABASES_MAX
 from ....text import Address, InputError, Url, parse_address
 from ... import feedback
-from ...cluster.cells import REPAIR
-from ...cluster.layout import check_has_map, is_in_cluster, layout_of, only_one, owners_in, remote_of, surveyed
+from ...cluster.cells import REPAIR, Remote
+from ...cluster.layout import check_has_map, is_in_cluster, layout_of, only_one, owners_in, surveyed
 from ...errors import CommandFailed
 from ...remote.query import Asker, Info, parse_info
 from .. import compound
@@ -182,7 +182,7 @@ def _of_cells(url: Url, info: Info, tally: Tally, one_node: bool) -> Iterator[Ba
         tally.notes.append(only_one(url, info["cluster_slots_owned"]))
         return
     url = url._replace(scheme=url.scheme.replace("unix", "redis"), path="")
-    with closing(surveyed([remote_of(info, _UrlLogin(url=url))])) as cluster:
+    with closing(surveyed([Remote.around(info, _UrlLogin(url=url))])) as cluster:
         cells = owners_in(cluster)
         layout = layout_of(cells)
 

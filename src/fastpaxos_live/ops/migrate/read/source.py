@@ -8,7 +8,7 @@ from ....client.password import Password
 from ....disk.snapshots import Entry
 from ....text import STANDARD, InputError, Url, is_url, parse_addresses, parse_url, read_text
 from ....text.passwords import password_of
-from ..batch import Batch, singly
+from ..batch import Batch
 from ..compound import Compound
 from . import files, server
 from .tally import Tally
@@ -23,11 +23,6 @@ class PasswordFile(str):
     def password(self) -> str:
         """Raises InputError."""
         return _password_at(self)
-
-
-def entries_of(source: str, tally: Tally, password_file: str | None, one_node: bool) -> Iterator[Entry | Compound]:
-    """Yield the keys of `batches_of` one by one."""
-    return singly(batches_of(source, tally, password_file, one_node))
 
 
 def batches_of(

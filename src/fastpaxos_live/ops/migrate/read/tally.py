@@ -12,13 +12,13 @@ from ....spec.limits import DATABASES_MAX, LARGE_VALUE_BYTES_MAX, USUAL_VALUE_BY
 from ....text import escape, quoted
 from ..batch import Batch, count_of, keys_of
 from ..compound import Compound, end_of
-from ..libraries import LEFT_OUT
 from ..selection import ALL, Selection
 from .extras import Extras
 
 DEADLINE_MIN = 10**12  # ms since 1970: September 2001. In seconds it is 30,000 years ahead, as a duration 31 years
 PASSED = "deadline has passed"
 TOO_LONG = "longer than the cell allows"
+LEFT_OUT = "the source's function libraries are left out: `import` and `export --format rdb` copy them"
 STRING = "string"
 MODULE = "module"  # the type of a module's value in a file
 NAMED_MAX = 20  # keys, for each reason

@@ -16,7 +16,7 @@ from ....text import InputError
 from ... import feedback
 from ...errors import CommandFailed
 from ...remote.retries import NotYet
-from ..batch import Batch, count_of, singly
+from ..batch import Batch, count_of, grouped, singly
 from ..compound import Compound
 from ..entries import encoded, request_of
 from ..read.pipeline import exchange
@@ -56,22 +56,9 @@ def copy(entries: Iterable[Batch | Entry | Compound], tally: Tally, target: Targ
 
 def batches[S: Batch | Single](entries: Iterable[S | Compound]) -> Iterator[list[S] | Compound]:
     """Yield entries in lists with a limited size, and each large collection alone, in their order."""
-    batch: list[S] = []
-    count = size = 0
-    for entry in entries:
-        if isinstance(entry, Compound):
-            if batch:
-                yield batch
-            yield entry
-            batch, count, size = [], 0, 0
-            continue
-        batch.append(entry)
-        count, size = count + count_of(entry), size + _size_of(entry)
-        if count >= BATCH_KEYS or size >= BATCH_BYTES:
-            yield batch
-            batch, count, size = [], 0, 0
-    if batch:
-        yield batch
+    runs: Iterator[tuple[bool, Any]] = groupby(entries, lambda entry: isinstance(entry, Compound))
+    for is_large, run in runs:
+        yield from run if is_large else grouped(run, _size_of, BATCH_KEYS, BATCH_BYTES)
 
 
 def _size_of(entry: Batch | Single) -> int:

@@ -3,26 +3,24 @@
 import time
 from collections.abc import Callable
 from contextlib import closing, suppress
-from typing import Any, TypeVar
+from typing import Any
 
 from ....codec.slots import key_slot
 from ....host.cluster.plans import claims
 from ....host.cluster.slots import each
 from ...cluster.cells import Cluster, Remote
-from ...cluster.layout import check_has_map, is_in_cluster, layout_of, owners_in, remote_of, surveyed
+from ...cluster.layout import check_has_map, is_in_cluster, layout_of, owners_in, surveyed
 from ...errors import CommandFailed
 from ...remote.cell import PAUSE_S
 from ...remote.retries import retried
 from .target import Target
-
-T = TypeVar("T")
 
 
 class Spread:
     """The cells that had slots at the last `survey`, in the order of these. Each method raises CommandFailed."""
 
     def __init__(self, named: Target) -> None:
-        self.remotes = [remote_of(named.info)]
+        self.remotes = [Remote.around(named.info)]
         self.survey()
 
     def survey(self) -> None:
@@ -34,7 +32,7 @@ class Spread:
         numbers = {slot: number for number, cell in enumerate(self.remotes) for slot in each(claims(cell.view))}
         self.owners = [numbers[slot] for slot in range(len(numbers))]  # by slot: the index of its cell
 
-    def at_master(self, attempt: Callable[[], T]) -> T:
+    def at_master[T](self, attempt: Callable[[], T]) -> T:
         """Do as a single cell does, and find the slots anew after each failure."""
         def between(failure: Exception) -> None:
             time.sleep(PAUSE_S)
@@ -65,7 +63,7 @@ def targets_around(named: Target) -> list[Target]:
     """Return a cell and the others of its cluster, even if a move or a restore is unfinished. Raises CommandFailed."""
     if not is_in_cluster(named.info):
         return [named]
-    with closing(Cluster([remote_of(named.info)])) as cluster:
+    with closing(Cluster([Remote.around(named.info)])) as cluster:
         while missing := [cell for id, cell in cluster.named().items() if id not in cluster.cells]:
             cluster.add(missing[0])
         return [*map(_target_of, cluster.cells.values())]
