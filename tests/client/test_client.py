@@ -8,7 +8,7 @@ from typing import Any
 
 import pytest
 import redis
-from redis.exceptions import MovedError
+from redis.exceptions import ClusterDownError, MovedError
 
 from fastpaxos_live.client import AsyncClient, Client
 from fastpaxos_live.client import cell as module
@@ -308,6 +308,15 @@ def test_a_write_goes_once_to_a_cell_that_has_no_session_left() -> None:
     with pytest.raises(redis.TimeoutError):
         client.incr("n")
     assert replicas.asked == ["FPL.SESSION OPEN", "INCRBY n 1"] * 2
+
+
+@pytest.mark.parametrize("outage", [errors.ERR_NO_MASTER, errors.ERR_UNSERVED, errors.ERR_SUSPENDED])
+def test_a_script_is_sent_again_after_an_outage_but_not_after_its_own_error(outage: bytes) -> None:
+    full, own = redis.ResponseError("too many sessions: at most 16384"), ClusterDownError("of the application")
+    replicas = Replicas(full, ClusterDownError(refusals.text_of(outage)), own, 1)
+    with pytest.raises(ClusterDownError, match="of the application"):
+        replicas.client(Client).eval("script", 0)
+    assert replicas.asked == ["FPL.SESSION OPEN", "EVAL script 0", "EVAL script 0"]
 
 
 def test_an_idle_session_is_replaced(monkeypatch: pytest.MonkeyPatch) -> None:

@@ -21,10 +21,12 @@ from typing import Any
 import redis
 from redis.exceptions import AuthenticationError, AuthorizationError, BusyLoadingError, NoPermissionError
 
+from ..codec.refusals import says
 from ..codec.reply import CLIENTS_FULL
 from ..multiop import split
 from ..request_keys import full_name
 from ..request_kinds import UNFLAGGED_WRITES, bytes_of, is_write, name_of
+from ..spec.errors import ERR_NO_MASTER, ERR_SUSPENDED, ERR_UNSERVED
 from ..spec.outcomes import Outcome
 from ..text import InputError, parse_address
 from ..watch import LOST, CursorLost
@@ -376,6 +378,8 @@ def _is_unlogged(error: redis.ResponseError) -> bool:
 
 def _may_be_own(error: redis.RedisError) -> bool:
     # Returns whether a script may have run, and replied with an error that looks like the cell's.
+    if code_of(error) == "CLUSTERDOWN":
+        return not says(error, ERR_NO_MASTER, ERR_UNSERVED, ERR_SUSPENDED)
     return isinstance(error, BusyLoadingError) or code_of(error) == "TRYAGAIN" and not means(error, Outcome.UNDONE)
 
 
