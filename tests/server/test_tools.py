@@ -227,6 +227,8 @@ def test_requests_that_are_refused_for_their_form_show_no_password(served: Serve
         "FPL.MULTIOP THEN 2 AUTH sesame",
     ):
         assert client.ask(line).startswith(b"-ERR this command")
+    for outer in "", "FPL.SESSION 1-1 1 ", "FPL.MULTIOP THEN 8 ":
+        assert client.ask(f"{outer}MIGRATE host 1 k 0 1 AUTH sesame").startswith(b"-ERR unknown command")
     assert client.ask("SET k public") == OK
     for shown in (monitor.read(), client.ask("SLOWLOG GET")):
         assert b"public" in shown and b"sesame" not in shown

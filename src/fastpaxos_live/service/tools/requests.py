@@ -18,6 +18,7 @@ REFUSALS = (
     b"-TRYAGAIN",
     b"-CLUSTERDOWN",
     b"-ERR wrong number of arguments",
+    b"-ERR unknown command",  # inside a session or a MultiOp; nobody knows which of its arguments are secret
     *(head_of(error)[:TAPPED_ERROR_BYTES] for error in _REJECTIONS),
 )
 FLAGS = {one.name: frozenset(one.flags.split()) for each in COMMANDS.values() for one in (each, *each.subcommands)}
