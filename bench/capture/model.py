@@ -143,8 +143,8 @@ class Model:
             if any(slot.family for slots in found for slot in slots):
                 slotted.append((one, [slots for slots in found if slots]))
             else:  # only the brackets of a transaction remain, or a script whose calls are all left out
-                self._leave_out([slots[0].text.lower() for slots in found if slots], one.weight, SERVER)
-                self._leave_out(["evalsha"] * (one.script == "source"), one.weight, UNFIT)
+                names = [slots[0].text.lower() for slots in found if slots] + ["evalsha"] * (one.script == "source")
+                self._leave_out(names, one.weight, UNFIT if one.script == "source" else SERVER)
         for detail in 2, 1, 0:  # other fields, and values of very different sizes, get own requests if there is room
             kinds: dict[object, Kind] = {}
             for one, commands in slotted:

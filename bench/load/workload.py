@@ -284,8 +284,8 @@ def first_key(commands: Sequence[Words]) -> str:
 
 def channel_pattern(channel: str) -> str:
     """Return the pattern for PSUBSCRIBE of a channel with placeholders; "" for any other."""
-    literal = re.sub(r"[][*?\\]", r"\\\g<0>", channel)
-    return _PLACEHOLDER.sub("*", literal) if _PLACEHOLDER.search(channel) else ""
+    literal = re.sub(r"[][*?\\]", r"\\\g<0>", channel) if _PLACEHOLDER.search(channel) else ""
+    return _PLACEHOLDER.sub(lambda found: "[0-9]" * DIGITS if found[0] in FIELDS else "*", literal)
 
 
 def _argument(word: str, value_bytes: int) -> tuple[bytes, list[tuple[int, ...]]]:

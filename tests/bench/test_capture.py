@@ -309,9 +309,26 @@ def test_messages_are_replayed_to_as_many_subscribers(tmp_path):
         wait_until(lambda: not client.pubsub_channels() and not client.pubsub_numpat(), "the subscribers to go")
         with closing(Driver([Server(address)])) as sender:
             sender.measure(replace(workload, rate=500), 0.1).flawless("the replay")
-            channels = {one.channels()[0].replace("__key__", "7"): one.subscribers for one in workload.requests}
+            channels = {one.channels()[0].replace("__key__", "7" * 12): one.subscribers for one in workload.requests}
             assert sorted(channels.values()) == [1, 3]
             assert {channel: client.publish(channel, "") for channel in channels} == channels
+
+
+def test_the_subscribers_of_numbered_channels_get_no_other_messages(tmp_path):
+    channels = {"c:__key__": 2, "c:__key__:typing": 1, "c:news:general": 1}
+    requests = (f'[[request]]\ncommand = "PUBLISH {name} x"\nsubscribers = {n}\n' for name, n in channels.items())
+    workload = workload_file.parse("rate = 100\nclients = 1\n" + "".join(requests), "file")
+    with Cell(tmp_path, 1, lease=LONG_LEASE, fsync="never") as cell:
+        client = cell.client(cell.master())
+        with closing(Driver([Server(Address(HOST, cell.ports[1]))])) as sender:
+            sender.measure(workload, 0.1).flawless("the load")
+            assert {name: client.publish(name.replace("__key__", "7" * 12), "") for name in channels} == channels
+
+
+def test_the_message_of_a_script_that_is_left_out_counts_as_lacking(capture):
+    script = [line("EVAL", "source", "0"), line("publish", "news", "x", client="lua")]
+    found = capture([line("GET", "a")] * 2 + script)[0]
+    assert found["left_out"] == {UNFIT: {"EVALSHA": 0.25, "PUBLISH": 0.25}} and found["modelled_share"] == 0.5
 
 
 def test_a_watch_stays_with_its_end(capture):
