@@ -33,13 +33,13 @@ def sentences(result: Result) -> list[str]:
 
 
 def _aim_table(result: Result) -> tuple[Table, list[Row]]:
-    rows = result["advice"]["aim"]
-    table = Table.headed(load_text(rows[0]), "fsync", "answered/s", "p99 ms", "kept")
+    table = Table.headed(load_text((rows := result["advice"]["aim"])[0]), "fsync", "answered/s", "p99 ms", "kept")
     windows = [row.get("long_window", row) for row in rows]
-    for row, window in zip(rows, windows, strict=True):
-        p99 = latency_text(window, "p99_ms", ",.2f")
+    for row, window in zip(rows, windows, strict=True):  # the answer rests on a p99, however few its samples are
+        p99 = latency_text(window | {"withheld": ()}, "p99_ms", ",.2f")
+        p99 += f" of only {window['samples']:,.0f} requests" if latency_text(window, "p99_ms", "g") == "-" else ""
         table.add_row(row["fsync"], f"{window['rps']:,.0f}", p99, grounds.kept_text(row))
-    return table, windows
+    return table, [window | {"withheld": ()} for window in windows]
 
 
 def _loads_table(result: Result) -> tuple[Table, list[Row]]:

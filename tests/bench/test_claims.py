@@ -4,6 +4,7 @@
 """
 
 import re
+from copy import deepcopy
 from dataclasses import replace
 from functools import cache
 from math import exp, log
@@ -342,6 +343,15 @@ def test_the_reader_finds_a_wrong_figure_and_a_wrong_claim():
     ):
         with pytest.raises(AssertionError):
             [*map(reader.check, said.replace(right, wrong).splitlines())]
+
+
+def test_the_last_screen_shows_the_p99_on_which_its_answer_rests():
+    result = deepcopy(result_of("kept", 4, 0.02))
+    row = result["advice"]["aim"][0]
+    row["long_window"] |= {"p99_ms": 24.18, "samples": 475, "withheld": ["p99_ms"]}
+    row["is_kept"] = False
+    shown = "\n".join(screen.lines(result, 80))
+    assert re.search(r"always +[\d,]+ +24\.18 of only 475 requests +no", shown) and "-: too few" not in shown
 
 
 def test_leases_are_not_priced_by_a_few_reads():
