@@ -8,6 +8,7 @@ from hashlib import sha1
 
 import pytest
 import redis
+from tests.cell.test_rebuild import edit_meta
 from tests.releases import full_archive, full_cell, full_cluster, full_history, full_large, full_pieces, full_witness
 from tests.releases.interface import called
 from tests.releases.recorded import FOLDER, RELEASED_LEVELS, RELEASES, unpack
@@ -17,6 +18,7 @@ from fastpaxos_live.disk.datadir import format_of
 from fastpaxos_live.disk.names import JOINED
 from fastpaxos_live.embed import Log
 from fastpaxos_live.ops.members.join import KEPT, Join
+from fastpaxos_live.server.files import kernel_boot_id
 from fastpaxos_live.spec.levels import LEVEL_MAX, LEVEL_MIN
 from fastpaxos_live.testing import HOST, Cell, free_ports
 
@@ -295,6 +297,8 @@ def test_a_cell_with_a_witness_keeps_its_settled_numbers_and_its_long_transactio
 def test_a_witness_gives_a_full_replica_the_writes_that_it_lacks(stored):
     found = json.loads((stored / "witnessed.json").read_text())
     cell = full_witness.cell(stored / "witnessed", restarts=True)
+    for i in cell.ids:  # on another boot, the killed replicas would assume a crash of the machine, and wait for all
+        edit_meta(cell.data(i), boot_id=kernel_boot_id())
     try:
         cell.start(found["lagging"], full_witness.WITNESS)
         assert full_cell.contents(cell, cell.master(), 1) == found["contents"]
