@@ -205,7 +205,9 @@ def _front(runs: Sequence[Result]) -> dict[str, str]:
     if peers and (rates := front.rates(peers)).rows:
         tables |= _marked([peers], {"rates": _table(rates.lines()[0], rates.lines()[1:])})
     if table1 and "rps_of_rounds" in table1["rows"][0]:
-        tables |= _marked([table1], {"paper-table": "\n\n".join(map(_titled, front.paper_tables(table1)))})
+        sizes = front.paper_tables(table1)
+        head, *five = (line[:7] for line in sizes[0].lines())
+        tables |= _marked([table1], {"paper-table": "\n\n".join(map(_titled, sizes)), "paper": _table(head, five)})
         if peers and _has_rivals(peers):
             tables |= _marked([table1, peers], {"summary": front.summary(table1, peers)})
     if run := _newest(runs, "hotpath", lambda run: True):

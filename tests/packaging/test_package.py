@@ -58,7 +58,7 @@ def installed(built: Path, tmp_path_factory: pytest.TempPathFactory) -> Path:
     """Return the `bin` of an environment that has the wheel and its dependencies."""
     place = tmp_path_factory.mktemp("installed")
     run(sys.executable, "-m", "venv", place)
-    (wheel,) = built.glob("*.whl")
+    (wheel,) = built.glob(f"*-cp3{sys.version_info.minor}-*.whl")
     run(place / "bin/pip", "install", "--quiet", "--disable-pip-version-check", wheel)
     return place / "bin"
 
@@ -71,12 +71,12 @@ def package(installed: Path) -> Path:
 
 
 def names_of_wheel(built: Path) -> list[str]:
-    (wheel,) = built.glob("*.whl")
+    (wheel,) = built.glob(f"*-cp3{sys.version_info.minor}-*.whl")
     return ZipFile(wheel).namelist()
 
 
 def metadata(built: Path) -> Message:
-    (wheel,) = built.glob("*.whl")
+    (wheel,) = built.glob(f"*-cp3{sys.version_info.minor}-*.whl")
     with ZipFile(wheel) as file:
         (name,) = [name for name in file.namelist() if name.endswith(".dist-info/METADATA")]
         return message_from_bytes(file.read(name))

@@ -84,7 +84,7 @@ def test_the_replies_of_a_cluster_have_the_same_keys(tmp_path: Path) -> None:
 
 def test_each_break_has_its_step_in_the_changelog() -> None:
     newest = (ROOT / "CHANGELOG.md").read_text().split("\n## ")[1]
-    steps = " ".join(newest.partition("### Before you upgrade")[2].partition("\n### ")[0].split())
+    steps = " ".join(newest.partition("### Before you upgrade")[2].partition("\n### New")[0].split())
     for line, words in BREAKS.items():
         assert line in shown(line.split()[0]), "the record lacks that line"
         assert words and words in steps, line
