@@ -8,6 +8,7 @@ import socket
 import sqlite3
 import subprocess
 import sys
+import time
 from concurrent.futures import ThreadPoolExecutor, wait
 from contextlib import ExitStack
 from dataclasses import replace
@@ -205,6 +206,20 @@ def test_the_log_goes_on_while_the_callback_of_its_master_waits(start):  # noqa:
         wait_until(lambda: logs[before.master].status().is_catching_up, "its own view")
     finally:
         may_return.set()
+
+
+@pytest.mark.long
+@pytest.mark.timed
+def test_a_callback_that_sleeps_for_five_seconds_causes_no_election(start):  # noqa: F811
+    members = addresses("a", "b", "c")
+    logs = [start(members, name, lambda _, value: time.sleep(int(value))) for name in members]
+    for log in logs:
+        log.submit(b"0").result(WAIT_S)
+    before = master_of(logs).status()
+    assert not wait([logs[0].submit(b"5"), *(log.submit(b"0") for log in logs for _ in range(1000))], WAIT_S).not_done
+    for log in logs:
+        log.barrier().result(WAIT_S)
+    assert master_of(logs).status() == before
 
 
 def test_a_replay_waits_for_a_slow_program_and_ends_with_its_error(tmp_path, start, monkeypatch):  # noqa: F811

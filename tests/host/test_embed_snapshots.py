@@ -225,8 +225,8 @@ def test_a_snapshot_while_a_damaged_log_is_learned_again(tmp_path: Path, core: s
     found: list[Snapshot] = []
     with a.running():
         wait_until(lambda: a.got, "the replay")
-        a.log._program.add(Call(lambda: found.append(a.log.snapshot())))
-        wait_until(lambda: found, "a call in its thread")
+        call = Call(lambda: found.append(a.log.snapshot()))
+        wait_until(lambda: a.log._member._wake(lambda: a.log._program.add(call)) or found, "a call in its thread")
         assert a.got and len(a.got) < 20
         assert found[0].instance == a.last < last
 

@@ -118,6 +118,8 @@ class Machine:
     def work(self):
         while self.program.is_ready() and self.cell.random.random() < self.pace:
             self.program.step(FOREVER)
+            if (self.steps_left or 0) < 0:  # the member outlasts an exception of `on_save`
+                raise Died
 
     def begin(self):
         callbacks = Callbacks(None, self.on_batch, self.on_snapshot, self.on_sync, self.on_save)

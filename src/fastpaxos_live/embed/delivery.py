@@ -140,7 +140,8 @@ class Delivery:
         progress = self.progress
         self._handed, self.head = progress.instance, progress.instance + progress.extra
         if values.left or origin is not None:
-            self._program.add(Entry(values, progress.mark(), origin, size + VALUE_COST * max(values.left, 1)))
+            entry = Entry(values, progress.mark(), origin, size + VALUE_COST * max(values.left, 1))
+            self._program.add(entry, origin is None or origin.session == self._session)
 
     def _meet(self, ahead: Position, values: Values) -> None:
         # The log has got to the entry of the program's position, which may lie within these values.

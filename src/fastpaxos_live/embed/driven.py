@@ -77,7 +77,7 @@ class Driven:
         context.spawn(standings.run)
         if program.callbacks.on_sync is None:
             return Saver(context, host.files, reports, program.post), standings
-        return Trimmer(context, host.files, host.transfers, self._delivery, program, standings), standings
+        return Trimmer(host, self._delivery, program, standings), standings
 
     def status(self) -> dict[str, Any]:
         """Return the part of a replica's status that changes of members, the scrubber and `LastWrite` need."""

@@ -276,7 +276,7 @@ class Log:
             session.open()
             thread.start()
             with _between_callbacks(member.leave):
-                self._program.serve()
+                self._program.serve(member.loan.wait)
         finally:  # also after Ctrl-C or the program's error
             member.leave()
             if thread.ident is not None:

@@ -10,10 +10,8 @@ from errno import EACCES
 from functools import partial
 from math import inf
 from socket import socket
-from threading import Event, RLock
+from threading import RLock
 from typing import Any
-
-import uvloop
 
 from ..config.cell import cell_terms, replica_config
 from ..cores import load_core
@@ -46,6 +44,7 @@ from .arguments import UNPROTECTED, Options
 from .driven import Driven
 from .errors import Ended
 from .forks import Connections, KeptDirectory, unshared
+from .loan import Bell, Loan
 from .logs import member_logger
 from .members import Changes, await_seat
 from .program import Callbacks, Program, ignore
@@ -65,23 +64,19 @@ class Member:
     """`run` is for the member's thread, and the other public methods are for any."""
 
     def __init__(self, options: Options, callbacks: Callbacks, on_reign: Callable[[Reign], None]) -> None:
-        """Read the certificates. `on_reign` is called in the member's thread. Raises ValueError."""
+        """Read the certificates. `on_reign` is called on the loop. Raises ValueError."""
         config = self._config = options.config
         self._options = options
         self.me = config.replica(options.name)  # as the log has it, once the member runs
         self.seats = {replica.name: replica.seat() for replica in config.replicas}
         self.standings: Standings | None = None
         self.error: BaseException | None = None  # why the member ends; None: it was stopped
-        self.program = Program(config.id, callbacks, self._on_room)
+        self.loan = Loan()
+        self.program = Program(config.id, callbacks, self._on_room, self.loan.wake)
         self.session = Session(
-            config.id,
-            secrets.randbits(SESSION_BITS),
-            self.program,
-            wake=partial(self._wake, self._touch),
-            on_reign=self._note_reign,
-            check=self._check_generation,
-            finishes_upgrade=options.finishes_upgrade,
-        )
+            config.id, secrets.randbits(SESSION_BITS), self.program, wake=partial(self._wake, self._touch),
+            on_reign=self._note_reign, check=self._check_generation, finishes_upgrade=options.finishes_upgrade,
+        )  # fmt: skip
         self._on_reign = on_reign
         self._reign = Reign(0, 0)  # that was logged last
         self._logger = member_logger(options.name, self.name_of)
@@ -94,7 +89,7 @@ class Member:
         self._begun: set[Future[Any]] = set()  # of them, those that the present host pursues
         self._reports = Reports()
         self._connections = Connections()
-        self._room = Event()  # in the backlog, for a replay
+        self._room = Bell()  # in the backlog, for a replay
         self._loop: asyncio.AbstractEventLoop | None = None
         self._ended = asyncio.Event()
         self._stopping = False
@@ -175,14 +170,14 @@ class Member:
     def leave(self) -> None:
         """Stop, also within a replay, since the program takes nothing any more."""
         self._is_left = True
-        self._room.set()
+        self._room.ring()
         self.program.hurry()
         self.stop()
 
     def run(self) -> None:
         """Be a member until `stop` or an `error`; then let the program's thread return."""
         try:
-            self._variables.copy().run(uvloop.run, self._run())
+            self._variables.copy().run(self.loan.own, self._run())
         except BaseException as error:
             self.error = error
         self._has_ended = True
@@ -203,14 +198,12 @@ class Member:
         self.session.close()
 
     def _on_room(self) -> None:
-        self._room.set()
+        self._room.ring()
         self._wake(self._touch)
 
     def _wait_for_room(self) -> None:
-        self._room.clear()
         while self.program.is_full() and not self._is_left:
             self._room.wait()
-            self._room.clear()
         if self._is_left:
             raise Ended
 
@@ -234,11 +227,8 @@ class Member:
         try:
             runtime.start_threads()
             known = None
-            if (
-                self._options.joins
-                and recall(directory, config.id, me.name) is None
-                and not (known := await self._join())
-            ):
+            joins = self._options.joins and recall(directory, config.id, me.name) is None
+            if joins and not (known := await self._join()):
                 return
             while True:
                 cell = at_start(config, me.name, known)
@@ -246,30 +236,17 @@ class Member:
                 if level := level_to_raise(cell, me.name):
                     address = self._own_address()
                     await call_roll(
-                        cell,
-                        me.name,
-                        level,
-                        self._options.secret,
-                        address,
-                        lambda _: not self._stopping,
+                        cell, me.name, level, self._options.secret, address, lambda _: not self._stopping,
                         self._certificates,
-                    )
+                    )  # fmt: skip
                     if self._stopping:
                         return
                 host = Host(
-                    runtime,
-                    LIMITS,
-                    directory,
-                    Identity(config.id, config.name, me.id, me.name),
-                    new=new,
-                    replicas=len(config.replicas),
-                    fsync=str(config.fsync),
-                    segment_bytes=SEGMENT_BYTES,
-                    reuse=self._options.reuses,
-                    seats=[replica.seat() for replica in config.replicas],
-                    known=known,
+                    runtime, LIMITS, directory, Identity(config.id, config.name, me.id, me.name), new=new,
+                    replicas=len(config.replicas), fsync=str(config.fsync), segment_bytes=SEGMENT_BYTES,
+                    reuse=self._options.reuses, seats=[replica.seat() for replica in config.replicas], known=known,
                     begins_with_all=config.bootstrap == "all",
-                )
+                )  # fmt: skip
                 try:
                     with unshared(directory.descriptors):
                         return await self._serve(runtime, host)
@@ -299,13 +276,9 @@ class Member:
     async def _serve(self, runtime: AsyncioRuntime, host: Host) -> None:
         self._host = host
         started = host.recover(
-            self._make,
-            Driven.load,
-            beat_us=self._config.lease.heartbeat_ms * 1000,
-            touch=self._touch,
-            on_end=self._end,
-            smaller="name all members again",
-        )
+            self._make, Driven.load, beat_us=self._config.lease.heartbeat_ms * 1000, touch=self._touch,
+            on_end=self._end, smaller="name all members again",
+        )  # fmt: skip
         async with AsyncExitStack() as on_error:
             on_error.callback(started.storage.close)
             if not started.replica.commit_to_position():
@@ -322,7 +295,8 @@ class Member:
             if not self._stopping:
                 self._has_served = True
                 with unshared(links.listener.descriptors):
-                    await self._ended.wait()
+                    async with self.loan.offered():
+                        await self._ended.wait()
             if self.error is None and host.verdict is None:
                 await runtime.complete(partial(host.heal_before_stop, lambda: False))
                 if isinstance(host.verdict, MustRebuild):  # the program may have the only copy of its last values
@@ -356,18 +330,10 @@ class Member:
         terms = terms._replace(settings={**terms.settings, "operations": "own"})
         address = self._own_address()
         links = Links(
-            loop,
-            host.greeter(terms),
-            me.id,
-            {me.id: address},
-            host.first_call,
-            driven.member.meet_peer,
-            self._adopt,
-            host.on_state_lost,
-            roster=host.roster,
-            drop=lambda *link: self._edge.drop_peer(*link),
+            loop, host.greeter(terms), me.id, {me.id: address}, host.first_call, driven.member.meet_peer, self._adopt,
+            host.on_state_lost, roster=host.roster, drop=lambda *link: self._edge.drop_peer(*link),
             certificates=self._certificates,
-        )
+        )  # fmt: skip
         on_error.push_async_callback(links.close)
 
         def on_own_seat(seat: Seat) -> None:
@@ -388,21 +354,10 @@ class Member:
         self.session.on_members = self._changes.on_message
 
         hooks = Hooks(
-            lambda *_: (b"",),
-            ignore,
-            ignore,
-            partial(self._lost, links),
-            host.fail,
-            on_divergence,
-            ignore,
-            partial(host.on_disk_full, effect="values wait"),
-            ignore,
-            host.on_parts,
-            host.data_dir.record_lease,
-            host.catch_up.begins_at,
-            host.data_dir.record_level,
-            after_member_turn=after_turn,
-        )
+            lambda *_: (b"",), ignore, ignore, partial(self._lost, links), host.fail, on_divergence, ignore,
+            partial(host.on_disk_full, effect="values wait"), ignore, host.on_parts, host.data_dir.record_lease,
+            host.catch_up.begins_at, host.data_dir.record_level, after_member_turn=after_turn,
+        )  # fmt: skip
         self._edge = load_edge(self._options.core)(
             loop, driven, len(config.replicas), me.id, storage, found.position, config.fsync, hooks
         )

@@ -1,13 +1,11 @@
 """The program's side of a member: a backlog of work, and the callbacks that do it in the thread of `run`.
 
-The member's thread adds to the backlog, and never waits for a callback. So a slow program does not silence its member.
+The member's loop adds to the backlog, and never waits for a callback. So a slow program does not silence its member.
 All that the program sees comes in the order of the backlog: values, snapshots, barriers and masters.
 """
 
 from collections import deque
 from collections.abc import Callable, Generator, Sequence
-from functools import partial
-from queue import SimpleQueue
 from typing import Any, BinaryIO, NamedTuple
 
 from ..disk.progress import Mark, Moment, Origin, Position, Progress
@@ -56,32 +54,33 @@ class Call(NamedTuple):
 
 
 class Program:
-    """One run of a program. Of each two counters, the member's thread writes one, and the program's the other."""
+    """One run of a program. Of each two counters, the member's loop writes one, and the callbacks' side the other."""
 
-    def __init__(self, cell_id: int, callbacks: Callbacks, on_room: Callable[[], object]) -> None:
-        """`on_room` is called in the program's thread when a backlog that was full has shrunk."""
+    def __init__(
+        self, cell_id: int, callbacks: Callbacks, on_room: Callable[[], object], on_work: Callable[..., object] = ignore
+    ) -> None:
+        """Call `on_room` when a backlog that was full has shrunk, and `on_work` when there may be a step to do."""
         self.callbacks = callbacks
         self.applied = 0  # the instance of the last value that the program has finished
         self.steps = 0  # so far; a callback that hangs holds this up
         # The last entry that it may get. Files that are ahead of the own log could not be recovered with that.
         self.limit = FOREVER if callbacks.on_sync is None else 0
         self._cell_id = cell_id
-        self._on_room = on_room
+        self._on_room, self._on_work = on_room, on_work
         self._backlog: deque[Entry | Call] = deque()  # the first one is under way
         self._added = self._done = 0  # their costs
-        self._bell: SimpleQueue[None] = SimpleQueue()
         self._ends_ns = FOREVER
         self._progress = Progress(b"")  # up to the entry under way, while that of the member is further
         self._values = Values(b"", 0, True, 0, 0, ())  # of that entry
         self._has_stored = False  # `on_sync` has shown that the program stores its positions
 
-    # --- in the member's thread
-    def add(self, work: Entry | Call) -> None:
-        """Add to the backlog, also if it is full."""
+    # --- on the member's loop
+    def add(self, work: Entry | Call, is_awaited: bool = True) -> None:
+        """Add to the backlog, also if it is full. `on_work` learns whether a future waits for it."""
         if type(work) is Entry:
             self._added += work.cost
         self._backlog.append(work)
-        self._ring()
+        self._on_work(is_awaited)
 
     def post(self, work: Callable[[], object]) -> None:
         """Have a future ended whose outcome is known, so that its callbacks run where all others do."""
@@ -91,11 +90,7 @@ class Program:
         """Raise the `limit`."""
         if instance > self.limit:
             self.limit = instance
-            self._ring()
-
-    def _ring(self) -> None:
-        if self._bell.empty():
-            self._bell.put(None)
+            self._on_work()
 
     def is_full(self) -> bool:
         return self._added - self._done >= BACKLOG_BYTES_MAX
@@ -108,8 +103,8 @@ class Program:
         return bool(self._backlog) and (isinstance(first := self._backlog[0], Call) or first.mark[0] <= self.limit)
 
     def begin_at(self, moment: Moment, values: Values) -> None:
-        """Note that the program's files have the state of that moment. `values` are its `rest`."""
-        self.add(Call(partial(self._resume, moment, values)))
+        """Note that the program's files have the state of that moment, before it gets `values`, which are its rest."""
+        self._progress, self._values, self.applied = Progress.at(moment), values, moment.number
 
     def load(self, moment: Moment, values: Values, data: BinaryIO, skipped: list[Result[Any]]) -> None:
         """Have the program replace its state by a snapshot, and then end the futures of the values in that."""
@@ -155,13 +150,13 @@ class Program:
         self._ends_ns = min(self._ends_ns, now_ns() + LAST_NS)
 
     # --- in the program's thread
-    def serve(self) -> None:
-        """Do the backlog until `end`. Raises the exceptions of the callbacks."""
+    def serve(self, wait: Callable[[Callable[[], bool]], None]) -> None:
+        """Do the backlog until `end`, and `wait` for more. Raises the exceptions of the callbacks."""
         while (now := now_ns()) < self._ends_ns:
             if self.is_ready():
                 self.step(now + SLICE_NS)
             else:
-                self._bell.get()
+                wait(self.is_ready)
 
     def step(self, until_ns: int) -> None:
         """Do a call, a batch, or at least one value, and more of its entry until that time."""
@@ -214,9 +209,6 @@ class Program:
                 f"the program's files are at instance {stored.number}, but it has got all up to {self._number()}: "
                 "each call of on_batch and on_snapshot must store `position()` with the state"
             )
-
-    def _resume(self, moment: Moment, values: Values) -> None:
-        self._progress, self._values, self.applied = Progress.at(moment), values, moment.number
 
     def _enter(self, entry: Entry) -> None:
         if entry.values is not self._values:

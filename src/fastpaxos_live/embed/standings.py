@@ -5,7 +5,6 @@ Nothing safe depends on a report: a wrong one costs a peer a snapshot, or the lo
 
 from collections.abc import Mapping
 from contextlib import suppress
-from struct import Struct
 from types import MappingProxyType
 from typing import NamedTuple, cast
 
@@ -20,8 +19,6 @@ PERIOD_S = 0.25
 SILENT_S = 1.0  # after which a peer's lag is unknown
 STUCK_S = 10.0  # in one callback, after which a master hands over
 FULL_S = 1.0  # likewise if its backlog is full, since all writes then wait
-
-_APPLIED = Struct("<Q")
 
 
 class Standing(NamedTuple):
@@ -55,8 +52,7 @@ class Standings:
 
     def hear(self, peer: int, keeps: int, head: int, body: bytes) -> None:
         """Take a report."""
-        if len(body) >= _APPLIED.size:
-            self._peers[peer] = Standing(keeps, head, _APPLIED.unpack_from(body)[0], self._context.now())
+        self._peers[peer] = Standing(keeps, head, int.from_bytes(body[:8], "little"), self._context.now())
 
     def kept_by_all(self) -> float:
         """Return the entry up to which no peer needs the log. One that has not reported may need all."""
@@ -74,10 +70,9 @@ class Standings:
         durable = self._member.durable_position()
         cuts = (cut.moment.handle.instance for cut in reversed(self._delivery.cuts) if cut.position < durable)
         keeps = max(next(cuts, 0), self._context.data_dir.meta.begins.instance)
+        report = HEAD.pack(keeps, STANDING, self._delivery.head) + self._program.applied.to_bytes(8, "little")
         for peer in self._context.peers:
-            self._member.send(
-                peer, HEAD.pack(keeps, STANDING, self._delivery.head) + _APPLIED.pack(self._program.applied)
-            )
+            self._member.send(peer, report)
         self._context.touch()
 
     def _heard(self) -> dict[int, Standing]:

@@ -4,7 +4,7 @@ A trim writes a *bare* snapshot, which has the moment but no data, once the prog
 only get *whole* ones. Such a one stays while it is fetched, and the next trim replaces it.
 """
 
-from collections.abc import Callable, Collection
+from collections.abc import Callable
 from contextlib import suppress
 from functools import partial
 from math import inf
@@ -12,12 +12,10 @@ from math import inf
 from ..disk.progress import Moment, read_moment
 from ..disk.snapshots import BadSnapshot, snapshots
 from ..disk.transfer import TRIES, Part
-from ..host.context import Context
 from ..host.exits import reason_of
+from ..host.host import Host
 from ..host.runtime import sleep
-from ..host.snapshot_files import SnapshotFiles
 from ..host.throttle import URGENT
-from ..host.transfers import Transfers
 from ..spec.levels import LEVEL_BARE
 from .delivery import Delivery
 from .program import Program
@@ -30,18 +28,10 @@ KEPT_BYTES = 1 << 30  # of log, for peers that lag or are down
 class Trimmer(Saver):
     """The host's application for such a program."""
 
-    def __init__(
-        self,
-        context: Context,
-        files: SnapshotFiles,
-        transfers: Transfers,
-        delivery: Delivery,
-        program: Program,
-        standings: Standings,
-    ) -> None:
-        super().__init__(context, files, Reports(), program.post)
-        self._pause_s = context.limits.snapshot_check_s
-        self._transfers = transfers
+    def __init__(self, host: Host, delivery: Delivery, program: Program, standings: Standings) -> None:
+        super().__init__(host.context, host.files, Reports(), program.post)
+        self._pause_s = host.limits.snapshot_check_s
+        self._transfers = host.transfers
         self._delivery = delivery
         self._program = program
         self._standings = standings
@@ -50,8 +40,7 @@ class Trimmer(Saver):
         self._is_asked = False  # by a peer
         self._saved_at = self._failed_at = -inf
         self._saving: tuple[int, float] | None = None  # the bytes of the one under way, and when they last grew
-        transfers.offered = self._offered
-        transfers.on_none_offered = self._on_asked
+        host.transfers.offered, host.transfers.on_none_offered = lambda: self._whole, self._on_asked
         self._look()
 
     def _look(self) -> None:
@@ -66,9 +55,6 @@ class Trimmer(Saver):
                 else:
                     whole[instance] = moment
         self._whole = whole
-
-    def _offered(self) -> Collection[int]:
-        return self._whole.keys()
 
     def _on_asked(self, wanted: Part) -> bool:
         # Returns whether the peer should wait. Otherwise it soon turns to another member.
