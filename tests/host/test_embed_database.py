@@ -13,16 +13,17 @@ from concurrent.futures import ThreadPoolExecutor, wait
 from contextlib import ExitStack
 from dataclasses import replace
 from functools import partial
-from threading import Event, get_ident
+from random import Random
+from threading import Event, Thread, get_ident
 
 import pytest
 from tests.host.test_embed_service import master_of, start, stop  # noqa: F401
-from tests.host.test_embed_snapshots import addresses
+from tests.host.test_embed_snapshots import addresses, held
 from tests.kit import ROOT
 
 from fastpaxos_live import embed
 from fastpaxos_live.cli.application import run
-from fastpaxos_live.embed import delivery, member, program
+from fastpaxos_live.embed import delivery, loan, member, program
 from fastpaxos_live.testing import HOST, WAIT_S, free_ports, wait_until
 
 EXAMPLE = ROOT / "examples/database.py"
@@ -187,15 +188,15 @@ def test_values_that_wait_share_a_batch_across_barriers(start):  # noqa: F811
 
 
 def test_the_log_goes_on_while_the_callback_of_its_master_waits(start):  # noqa: F811
-    members, held, may_return = addresses("a", "b", "c"), [], Event()
+    members, waiting, may_return = addresses("a", "b", "c"), [], Event()
 
     def apply(name, *_):
-        if name in held:
+        if name in waiting:
             may_return.wait(WAIT_S)
 
     logs = {name: start(members, name, partial(apply, name), election_timeout_ms=5000) for name in members}
     before = master_of(logs.values()).status()
-    held.append(before.master)
+    waiting.append(before.master)
     other = next(log for name, log in logs.items() if name != before.master)
     try:
         for _ in range(20):
@@ -220,6 +221,27 @@ def test_a_callback_that_sleeps_for_five_seconds_causes_no_election(start):  # n
     for log in logs:
         log.barrier().result(WAIT_S)
     assert master_of(logs).status() == before
+
+
+def test_callbacks_stay_in_their_thread_while_the_loop_changes_hands(tmp_path):
+    """They last about as long as the member's thread waits before it takes over."""
+    seen, random = [], Random(1)
+
+    def apply(_, value):
+        time.sleep(random.choice((0, 0, 1, 2, 3)) * loan.AWAY_S)
+        seen.append((int(value), get_ident()))
+
+    def submit():
+        try:
+            for number in range(0, 150, 3):
+                wait([log.submit(b"%d" % (number + more)) for more in range(3)] + [log.barrier()], WAIT_S)
+        finally:
+            log.stop()
+
+    log = embed.Log(addresses("a"), "a", tmp_path, apply, cell=5, new=True)
+    Thread(target=submit).start()
+    log.run()
+    assert seen == [(number, get_ident()) for number in range(150)] and held(tmp_path) == []
 
 
 def test_a_replay_waits_for_a_slow_program_and_ends_with_its_error(tmp_path, start, monkeypatch):  # noqa: F811
