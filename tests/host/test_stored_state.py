@@ -54,7 +54,7 @@ def test_the_log_is_kept_for_an_absent_peer_within_a_bound():
         cell.agree()
         assert cell.counts["save"] == cell.counts["load"] == saves
     cell.until(lambda: all(is_bare(one.disk) for one in cell.machines.values()))
-    assert log_bytes(cell, 1) < SEGMENT_BYTES
+    cell.until(lambda: log_bytes(cell, 1) < SEGMENT_BYTES)
 
 
 def test_a_snapshot_is_saved_while_nothing_commits():

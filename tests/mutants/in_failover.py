@@ -10,9 +10,9 @@ MUTANTS = (
         "a read runs after the write that followed it", "reference/replica/marks",
         "at = self._run_until(value, at, mark.at, time_ms)",
         "late = range(client.stream.answered + len(client.stream.replies), mark.request)\n"
-        "                at = self._run_until(value, at, len(value) if late else mark.at, time_ms)\n"
-        "                for _ in late:\n"
-        "                    client.stream.settle(self._unmarked_reply(client, time_ms))", "failover"),
+        "                    at = self._run_until(value, at, len(value) if late else mark.at, time_ms)\n"
+        "                    for _ in late:\n"
+        "                        client.stream.settle(self._unmarked_reply(client, time_ms))", "failover"),
     Mutant(
         "a script's writes have no mark", "reference/replica/scripts",
         "if client.peer and client.stream.number:", "if False:", "scripts"),
