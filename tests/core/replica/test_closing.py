@@ -57,6 +57,13 @@ def test_a_timeout_answers_the_whole_pipeline(core, at):
     assert [reply.split()[1] for reply in heard(cell)[:-1]] == 3 * ["UNKNOWN"]
 
 
+def test_a_write_in_the_open_batch_has_the_same_timeout(core):
+    cell, _ = with_open_requests(core, 1, "INCR n", "write_timeout_us=100000", "window=1")
+    cell.request("b", 1, "INCR m &")
+    cell.do_run("150ms")
+    assert [reply.split()[1] for reply in heard(cell, "b")[:1]] == ["TRYAGAIN"]
+
+
 @PLACES
 @pytest.mark.parametrize("rest", ["BLPOP jobs 0", "CLIENT GETNAME; INCR n", ";".join(100 * ["GET n"])])
 def test_the_rest_of_a_pipeline_with_writes_is_refused(core, at, rest):
