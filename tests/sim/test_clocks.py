@@ -3,11 +3,13 @@
 from collections.abc import Callable
 from dataclasses import replace
 from random import Random
+from types import SimpleNamespace
 
 import pytest
 
 from fastpaxos_live.cores import load_core
 from fastpaxos_live.mutants.core_mutant import load_mutant
+from fastpaxos_live.sim.cell.clock import Clock
 from fastpaxos_live.sim.cell.plan import Plan, drift_bound_ppm
 from fastpaxos_live.sim.runs.plans import LEASES, PLANS
 from fastpaxos_live.sim.runs.simulation import Simulation
@@ -129,3 +131,15 @@ def test_a_run_may_end_before_a_lag_has_become_an_offset(monkeypatch: pytest.Mon
         patch.setattr("fastpaxos_live.sim.checks.sick.TimeCheck.owed_offset_ms", lambda _: 0)
         seed = next(seed for seed in range(100) if "earlier than the clocks allow" in (run(seed) or ""))
     assert run(seed) is None
+
+
+def test_a_frozen_clock_does_not_jump_when_its_drift_changes() -> None:
+    world = SimpleNamespace(now=1_000_000, random=Random(1))
+    clock = Clock(world, -90_000, 0)
+    clock.stop()
+    frozen = clock.boot_us()
+    world.now += 1_000_000
+    clock.set_drift(90_000)
+    assert clock.boot_us() == frozen
+    clock.resume()
+    assert abs(clock.boot_us() - frozen) <= 1

@@ -44,7 +44,7 @@ class Clock:
         """Set the rate error from now on; the clock does not jump."""
         boot = self.boot_us()
         self.rate = PPM + ppm
-        self.boot_offset = boot - self._world.now * self.rate // PPM
+        self.boot_offset = boot - (self.stopped_at or self._world.now) * self.rate // PPM
 
     def stop(self) -> None:
         """Stop until `resume`; the replica must not take a turn before."""
