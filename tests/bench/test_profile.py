@@ -96,7 +96,7 @@ command = "INFO"
 
 @pytest.mark.long
 def test_nearly_all_samples_of_a_queue_with_scripts_have_a_name(tmp_path):
-    if why := perf.obstacle(os.getpid()):
+    if why := perf.obstacle(os.getpid()):  # perf is missing, or the kernel forbids it: there are no samples to name
         pytest.skip(why)
     (file := tmp_path / "queue.toml").write_text(QUEUE)
     assert not bench("profile", "--workload", file, "--seconds", 0.2, "--sample-seconds", 4, "--out", tmp_path)
