@@ -9,6 +9,7 @@ from random import Random
 import pytest
 from tests.kit.proxies import Connection, Wire, proxy_to
 
+from fastpaxos_live.host.lingering import LINGER_S
 from fastpaxos_live.proxy.kinds import BY_NAME, WRITE
 from fastpaxos_live.testing import HOST, WAIT_S, request, wait_until
 
@@ -211,6 +212,37 @@ def test_odd_input_and_a_half_closed_connection(alone, proxy, data):
         alone.client(1).flushall()
         found.append(everything(port, data))
     assert found[0] == found[1]
+
+
+@pytest.mark.parametrize("last", [b"QUIT\r\n", b"*1\r\n$x\r\n"])
+def test_the_last_replies_reach_a_client_that_goes_on_sending(alone, proxy, last):
+    value, found = bytes(1 << 20), []
+    alone.client(1).set("value", value)
+    for port in proxy.port, alone.ports[1]:
+        with socket.socket() as sock:
+            sock.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, 4096)
+            sock.settimeout(WAIT_S)
+            sock.connect((HOST, port))
+            sock.sendall(b"GET value\r\n" + last)
+            found.append(b"")
+            while data := sock.recv(1 << 16):
+                found[-1] += data
+                sock.sendall(b"PING\r\n")
+    assert found[0] == found[1] and value in found[0]
+
+
+def test_a_closed_client_that_reads_no_replies_learns_it_from_its_next_writes(proxy):
+    with socket.create_connection((HOST, proxy.port), WAIT_S) as sock:
+        sock.sendall(b"CLIENT REPLY OFF\r\nQUIT\r\n")
+        assert not sock.recv(1)
+
+        def fails():
+            try:
+                sock.sendall(b"PING\r\n")
+            except OSError:
+                return True
+
+        wait_until(fails, "a failed write", LINGER_S / 2)
 
 
 def test_a_request_that_is_too_large_harms_neither_its_connection_nor_its_transaction(proxy):

@@ -2,7 +2,7 @@
 
 If a socket is closed while it has unread input, or gets some later, the kernel resets the connection and drops what it
 has not delivered. Even delivered replies are lost to a library whose next write fails. It then sends its requests
-again. So a replica sends a FIN, discards the input, and closes the socket only after the client has.
+again. So a server sends a FIN, discards the input, and closes the socket only after the client has.
 
 That is for clients that read replies. One that has turned them off never sees the FIN: only a failed write tells it to
 connect again. So its socket is closed as soon as its output is acknowledged.
@@ -38,7 +38,7 @@ class Lingering:
     """The sockets that wait for their clients' end. Each keeps its place until a new client needs that."""
 
     def __init__(self, now: Callable[[], float], vacancies: Callable[[], int]) -> None:
-        """`vacancies` returns how many more clients the replica takes."""
+        """`vacancies` returns how many more clients the server takes."""
         self._now, self._vacancies = now, vacancies
         self._deadlines: OrderedDict[Ending, float] = OrderedDict()  # the oldest first
 

@@ -14,11 +14,13 @@ from typing import TYPE_CHECKING, Any, NamedTuple
 
 from ..client.login import Login, Reloading, Trust
 from ..codec.reply import ERR_CLIENTS_FULL
+from ..host.lingering import LINGER_S
 from ..proxy._relay import End
 from ..proxy.kinds import Words
 from ..proxy.proxy import Options, Proxy
 from ..proxy.sharing import CARRIERS_MAX
 from ..server.edge._proxy import ProxyEdge
+from ..server.linger import REFUSAL_S, Linger, close_gently
 from ..server.peers.resolver import Resolver
 from ..server.runtime import AsyncioRuntime
 from ..server.sockets import Binding, Endpoint, Listener, address_text, error_text, raise_file_limit, tune
@@ -100,7 +102,10 @@ class ProxyServer:
             on_touch=lambda: self._loop.call_soon(self._edge.flush),
             login=self._greeting,
         )
-        self._edge: ProxyEdge = ProxyEdge(self.proxy.relay)
+        self._clients_max = CLIENTS_MAX
+        self._linger = Linger(self._loop, lambda: self._clients_max - len(self.proxy.clients) - len(self._tasks))
+        self._last_clients: list[int] = []  # the descriptors of those that a stop has closed
+        self._edge: ProxyEdge = ProxyEdge(self.proxy.relay, self._let_linger)
         self._loop.add_reader(self._edge.epoll, self._edge.turn)
 
     async def run(self, doors: Doors) -> None:
@@ -118,12 +123,15 @@ class ProxyServer:
         until = self._loop.time() + STOP_S
         while self.proxy.clients and self._loop.time() < until and not stop.is_set():
             await asyncio.sleep(_LOOK_S)
+        self._edge.flush()
+        await asyncio.gather(close_gently(self._last_clients), self._linger.finish())
         self._log.info("stopped", unfinished_clients=len(self.proxy.clients))
 
     def _listen(self, doors: Doors, stack: ExitStack) -> None:
         files = raise_file_limit(wanted := 2 * CLIENTS_MAX + CARRIERS_MAX, warns=False)
         self.proxy.sharing.connections_max = shared_max = CARRIERS_MAX * files // wanted
         clients, clients_max = self.proxy.clients, (files - shared_max) // 2
+        self._clients_max = clients_max
         places: dict[Binding | socket.socket, list[str]] = {}  # with their names
         if doors.binding is not None:
             places[doors.binding] = [address_text(place) for _, place in doors.binding.endpoints()]
@@ -134,7 +142,7 @@ class ProxyServer:
             listener = Listener(
                 self._loop,
                 place,
-                partial(self._accept, doors, clients_max),
+                partial(self._accept, doors),
                 # Only handshakes are waited for: a full proxy refuses at once.
                 has_room=lambda: len(clients) + len(self._tasks) < clients_max or len(clients) >= clients_max,
             )
@@ -175,11 +183,21 @@ class ProxyServer:
         self._tasks.add(task := self._loop.create_task(work))
         task.add_done_callback(self._tasks.discard)
 
-    def _accept(self, doors: Doors, clients_max: int, sock: socket.socket, address: tuple) -> None:
-        if len(self.proxy.clients) >= clients_max:
-            with sock, suppress(OSError):
+    def _let_linger(self, descriptor: int, reads: bool) -> None:
+        if reads and self.proxy.shared.is_stopping:  # an idle client of a pool must not delay a restart
+            sock = socket.socket(fileno=descriptor)
+            with suppress(OSError):
+                sock.shutdown(socket.SHUT_WR)
+            self._last_clients.append(sock.detach())
+        else:
+            self._linger.add(descriptor, LINGER_S if reads else 0.0)
+
+    def _accept(self, doors: Doors, sock: socket.socket, address: tuple) -> None:
+        if len(self.proxy.clients) >= self._clients_max:
+            with suppress(OSError):
                 sock.send(ERR_CLIENTS_FULL)
-            return None
+            return self._linger.add(sock.detach(), REFUSAL_S)
+        self._linger.trim()
         if sock.family != socket.AF_UNIX:
             tune(sock)
         if sock.family == socket.AF_UNIX or doors.tls is None:

@@ -21,6 +21,8 @@ cdef class Port:
     cdef public bint is_readable     # the driver knows of bytes that it has not read
     cdef readonly bint has_ended     # nothing more arrives
     cdef readonly bint is_finished   # nothing follows the present output
+    cdef bint is_closing             # it is closed after its output, which must still arrive
+    cdef bint is_muted               # of one that is closing: its client has turned replies off
     cdef readonly bint is_closed
     cdef public object socket        # the driver's
     cdef public str reason           # why the driver has closed it, if it knows

@@ -23,7 +23,6 @@ cdef class End(Port):
     cdef Carrier carrier
     cdef uint64_t moved_at  # the tick at which bytes last came or went
     cdef object on_change   # of one without a link or a carrier
-    cdef bint is_closing
     cdef bint had_room      # when its link last looked
 
     def __init__(self, Relay relay not None, on_change=None):
@@ -118,7 +117,7 @@ cdef class End(Port):
         self.touch()
 
     def close(self):
-        self.is_closing = True
+        self.is_closing, self.is_muted = True, self.link is not None and self.link.muted > 0
         if buf_size(&self.output):
             self.ended()
         else:

@@ -22,13 +22,13 @@ _STEP_SOCKETS = 32
 
 
 class Linger:
-    """The sockets of a replica's former clients.
+    """The sockets of the former clients of a replica or a proxy.
 
     They have an epoll set of their own, so that thousands which go on sending get one short step of the loop at a time.
     """
 
     def __init__(self, loop: asyncio.AbstractEventLoop, vacancies: Callable[[], int]) -> None:
-        """`vacancies` returns how many more clients the replica takes."""
+        """`vacancies` returns how many more clients the server takes."""
         self._loop = loop
         self._lingering = Lingering(loop.time, vacancies)
         self._epoll = select.epoll()

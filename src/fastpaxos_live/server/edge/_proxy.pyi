@@ -1,6 +1,7 @@
 """The sockets of a proxy, in one epoll set."""
 
 import socket
+from collections.abc import Callable
 
 from ...proxy._relay import End, Relay
 
@@ -9,7 +10,9 @@ class ProxyEdge:
 
     epoll: int  # when it is readable, call `turn`
 
-    def __init__(self, relay: Relay) -> None: ...
+    def __init__(self, relay: Relay, linger: Callable[[int, bool], object]) -> None:
+        """`linger` takes the descriptor of a closed client that may still send, and whether it reads replies."""
+
     def add(self, sock: socket.socket, port: End) -> None:
         """Take a connected socket that does not block, after its handshake if it has TLS."""
 

@@ -46,6 +46,7 @@ cdef class Socket:
     cdef int file
     cdef uint32_t events   # that epoll reports; 0: it is not in the set
     cdef bint has_tls, is_shut
+    cdef bint has_ended    # the other side has closed it
 
     cdef ssize_t read(self, char *data, size_t room) except -3:
         cdef ssize_t size = 0, more = 1
@@ -80,11 +81,12 @@ cdef class Socket:
 cdef class ProxyEdge:
     cdef readonly int epoll
     cdef Relay relay
+    cdef object linger
     cdef list sockets   # by descriptor
     cdef char chunk[CHUNK_BYTES]
 
-    def __init__(self, Relay relay not None):
-        self.relay, self.sockets, self.epoll = relay, [], epoll_create1(EPOLL_CLOEXEC)
+    def __init__(self, Relay relay not None, linger):
+        self.relay, self.linger, self.sockets, self.epoll = relay, linger, [], epoll_create1(EPOLL_CLOEXEC)
         if self.epoll < 0:
             raise OSError(errno, os.strerror(errno))
 
@@ -127,6 +129,7 @@ cdef class ProxyEdge:
             return self.send_output(one)
         size = FAILED if one.port.has_ended else one.read(self.chunk, room)
         one.port.is_readable = False
+        one.has_ended |= size in (0, FAILED)
         if size > 0:
             one.port.received(self.chunk, size)
         elif size == 0:
@@ -168,6 +171,8 @@ cdef class ProxyEdge:
             self.listen(one, 0)
             if port.socket is not None:
                 self.sockets[one.file] = port.socket = None
+                if port.is_closing and not one.has_ended:
+                    self.linger(one.sock.detach(), not port.is_muted)
                 one.sock.close()
             return 0
         if port.is_finished and sent >= 0 and not one.is_shut:
