@@ -235,6 +235,9 @@ class Network:
                          "bash", "-c", BOOT, "boot", layers, *shown)
         number = len(self.machines) + 1
         machine = self.machines[name] = Machine(name, f"{SUBNET}.{number}", pid, self.place / f"{name}.log")
+        for parent in Path(sys.base_prefix).parents:  # it may be a link, as pyenv's are, whose place is not in `shown`
+            if not parent.stat().st_mode & 0o001:
+                machine.run(f"chmod o+x {shlex.quote(str(parent))}")
         if not is_outside:
             self._ip(f"link add name port{number} up master switch type veth peer name eth0 netns {pid}")
             machine.run(f"""
