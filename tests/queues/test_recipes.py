@@ -10,6 +10,7 @@ from pathlib import Path
 
 import pytest
 from tests.deploy.files import blocks
+from tests.kit import ROOT
 from tests.kit.programs import require_tool
 from tests.kit.sickness import lead
 from tests.queues.test_connect import running
@@ -45,10 +46,11 @@ def environment(language: str) -> dict[str, str]:
 @pytest.mark.parametrize(("fault", "with_password"), [("kill", True), ("pause", True), ("kill", False)])
 @pytest.mark.parametrize("language", HEADINGS)
 def test_a_recipe_survives_the_master(language: str, fault: str, with_password: bool, tmp_path: Path) -> None:
-    (program,) = blocks(PAGE, HEADINGS[language], "js" if language == "node" else language)
     (commands,) = blocks(PAGE, HEADINGS[language], "sh")
-    shown = blocks(PAGE, "First programs, and settings for libraries", "text")[0].splitlines()
+    shown = blocks(PAGE, "Programs and settings without the proxy", "text")[0].splitlines()
     assignment, tool, *words, file = shlex.split(commands.splitlines()[-1])
+    on_page = blocks(PAGE, HEADINGS[language], language)
+    (program,) = on_page or [(ROOT / "examples/recipes" / file).read_text()]
     variable, password = assignment.split("=")
     env = environment(language) | {variable: password if with_password else ""}
     command = [sys.executable if tool == "python" else tool, *words, str(tmp_path / file)]
