@@ -1,4 +1,9 @@
-"""Explorations in separate processes, and their results."""
+"""Explorations in separate processes, and their results.
+
+To merge equivalent states, the check drops messages that can no longer matter, clears variables that are written before
+they are read, syncs at once if no crash can follow, and treats replicas that never run for election as interchangeable
+(`world.pxi`). A planted bug that may void these arguments is explored without them.
+"""
 
 import signal
 from collections.abc import Callable, Iterable, Iterator

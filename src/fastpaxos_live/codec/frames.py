@@ -1,4 +1,9 @@
-"""Frames, log entries and write groups, each with a checksum. spec/formats.py has the layouts."""
+"""Frames, log entries and write groups, each with a checksum. spec/formats.py has the layouts.
+
+A chained frame (docs/internals/protocol.md, "Checksums") has one check of 64 bits instead of two. And XXH3 multiplies
+halves of words, so a few patterns, such as opposite flips of one bit in two words of the same KiB, pass once in about
+2^32 cases.
+"""
 
 from collections.abc import Iterable
 from typing import NamedTuple

@@ -1,4 +1,14 @@
-"""Large collections in snapshots. The members come in pieces, and then comes the key with the head."""
+"""Large collections in snapshots. The members come in pieces, and then comes the key with the head.
+
+The members are in the order of their ranks. A piece is an `EntryRecord` of form 3 without key, deadline or version,
+which the chunk's `count` leaves out. Its value is a zero, the type, and a `RawRecord` for each member. It ends with the
+first member that fills the chunk, so a collection of any size is written and loaded in steps of one chunk, and no byte
+depends on the shape of a tree. Loading rebuilds the trees, and refuses the file unless they give the same head, with
+its counts and its sum over all members.
+
+From level 3 on, the records of a hash's deadlines follow its members, and the entry has the time when the whole key
+expires.
+"""
 
 from collections.abc import Iterator
 from math import isnan

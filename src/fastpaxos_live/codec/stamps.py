@@ -2,6 +2,11 @@
 
 Nothing on the remaining disks says how far the lost history came. The clock does: each second counts for more
 masterships and more writes than a cell has in it on average.
+
+The epoch jumps to 2^20 times the Unix time, and versions to 2^37 above that epoch. So they rise whichever backup a cell
+returns to, as long as it has averaged less than a million writes a second since its last jump. If the tool's clock is
+behind a known epoch, both jump by 2^36 instead. In a stored log below level 4, `recover` raises the epoch by 2^20, and
+each jump adds 2^36 to the versions.
 """
 
 from ..spec.limits import STAMPS_AHEAD, STAMPS_LOST

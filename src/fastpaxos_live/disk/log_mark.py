@@ -7,6 +7,14 @@ docs/internals/protocol.md has the argument, and `server/edge/mark.pxi` is the c
 The file has two blocks, which take turns, since a loss of power may destroy the one that is being written. Each begins
 with a checksum and a position. The seed of the checksum names the disk and its run, so whatever else changes the log
 voids the mark: a rebuild, `recover`, `restore`, or the run of a release that knows no mark.
+
+The blocks are at the offsets 0 and 4,096. Checksum and position are u64, and the checksum is the XXH64 of the position.
+Its seed is the XXH64, seeded with the cell's id, of three u64: the disk's id, and the two numbers of the last run in
+`lives` of `meta.json`. A mark that is missing, damaged or another run's counts as 0.
+
+After a failed sync there is no new mark, and under an interval it covers only the groups that were written before the
+sync began. A start syncs a mark for all that it has found, before `meta.json` counts its run. The replica will
+acknowledge those entries without writing them again.
 """
 
 import struct

@@ -9,6 +9,12 @@ Entries are, or may be, lost if
   * the log ends before a snapshot, which gets its name only when the log on the disk has all of its entries;
   * the log ends before the instance that it had at the last start, or the position that it had at a clean stop;
   * the log ends before its mark (`log_mark.py`).
+
+A peer's snapshot may be ahead of the log, so it is marked until `meta.json` names it.
+
+A start stops at the first damage. The tools may resume after it, at a run of valid groups that begins no later than
+just after the newest intact snapshot. Such a run has the last record of each instance that it has at all, and replay
+stops at one that it lacks, so damage can't make a wrong entry count.
 """
 
 from collections.abc import Callable, Collection, Iterable, Iterator

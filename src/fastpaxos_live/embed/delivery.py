@@ -2,6 +2,12 @@
 
 A program with its state on disk names a position at its start, and gets only what follows. Its files are often ahead of
 the log's commit index, which reaches the disk later. They count once the log has got there, with the same hash.
+
+The hash identifies the state even after a recovery. A position also proves that its entry was chosen, so a start
+commits up to it if the own log has that hash. Otherwise the member hands on nothing until the log gets there. It asks
+for a barrier, whose answer covers all that was chosen before the start: a position beyond that is of another history.
+
+Such a program gets an entry only once the own log has it, so that `recover` can go on from both.
 """
 
 from collections import deque

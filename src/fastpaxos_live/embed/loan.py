@@ -3,6 +3,8 @@
 A value's way from one thread to the other and back would take half as long as its commit. So the program's thread runs
 the loop itself, and leaves it only for its callbacks. If it stays away, the member's thread takes over, until the
 backlog is done. Only one of them runs the loop at a time. Starts and stops, which block, are for the member's thread.
+
+The member's thread takes over once a callback has lasted 5 to 10 ms.
 """
 
 import asyncio

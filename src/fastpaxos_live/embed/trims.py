@@ -2,6 +2,9 @@
 
 A trim writes a *bare* snapshot, which has the moment but no data, once the program's files are durable that far. Peers
 only get *whole* ones. Such a one stays while it is fetched, and the next trim replaces it.
+
+The bare snapshot waits for the own log's sync, and only then does the log's beginning move. A trim stays behind the
+commit index that each peer reports as durable.
 """
 
 from collections.abc import Callable

@@ -3,6 +3,11 @@
 It copies from a follower if one keeps up, and asks for a new snapshot for SAVE, damage or a filling disk. If it has not
 applied a copy's instance, it installs the copy like any replica: its log may be too full ever to get there. A lone full
 replica needs no master to keep an unconfirmed snapshot, since only that may free the witness's disk for an election.
+
+It names a copy once its own log is durable up to there, and has the same hash.
+
+A witness with only a log would not do. If it cut at its commit index, nobody might have what the lagging replica lacks.
+If it cut at the slowest full replica, one absent replica would fill its disk.
 """
 
 from collections.abc import Callable

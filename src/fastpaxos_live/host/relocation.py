@@ -2,6 +2,9 @@
 
 The log has the addresses of the cell that it came from. If that cell lives on, as in a drill, the copy must neither
 listen at them nor hand them to the replicas that rebuild from it.
+
+So if its first start is at an address that neither the log nor its last configuration has given it, all members take
+the addresses of its file.
 """
 
 from collections.abc import Sequence

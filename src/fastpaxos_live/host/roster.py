@@ -23,6 +23,21 @@ A replica that has missed a change gets back in these ways:
 The others close a removed replica's channel 0 at once, so that it calls and is told. Channel 1 stays for 5 s, so that
 the requests which it has forwarded get their replies. If its id was used again, a later entry is chosen, and it stops
 at once.
+
+A seat's record says after which instance it was added, and `members.json` keeps that. A disk has lost its seat if newer
+members give another instance, or if it votes by its own log and they name another disk. Its log is no longer needed: a
+majority without it has chosen that entry. It also rebuilds if the seat has the address at which it was removed. If a
+replica whose seat is another machine's stayed, it would be admitted whenever that machine is down.
+
+The details of a removal: A new voter keeps the removed one in its roster, too, although it can't vote yet, since only a
+removed one may be left to give it the entry. While a peer whose log has the entry is connected, a voter drops the
+removed replicas whose logs lack it. If one of these were its master, it could never enlist the new voters, and its
+heartbeats would keep the voter from asking that peer for entries.
+
+The voters tell a removed replica in a HELLO that their logs have the removal, durably and marked as chosen: a voter
+that restarted without the mark would need the old majority again. Only after a majority has done so does it record that
+in `members.json`, which keeps it from starting again. Such a start first asks the members whether the name was added
+again.
 """
 
 from collections.abc import Callable, Iterable

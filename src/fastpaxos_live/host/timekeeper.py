@@ -29,6 +29,15 @@ it. The first epoch of a new or raised cell begins at a level without that field
 and no batch follows until that is applied. The next offset removes the bound, so that offset waits while a missing
 voter could put a majority's clocks more than a second beyond it. If a majority's clocks are not ahead, the master logs
 the present offset again.
+
+Catching up keeps the offset. Keys expire only by entries, so a sub-lease with an older horizon shows no key that has
+expired. But it would shorten each deadline and lengthen each idle time that was counted from the lagging clock. So a
+client's write, a script, and a read that shows a time to live or an idle time end the right to catch up. So does the
+end of the mastership, since no successor knows what clients have read.
+
+A successor must not count the lag as downtime either. So a later master without a copy takes the bound off its wall
+clock. Each ACCEPT of a client's write has a commit index beyond the epoch's entry, so a master that takes over such a
+write has applied the bound.
 """
 
 from collections.abc import Callable, Sequence

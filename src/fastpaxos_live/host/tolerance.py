@@ -1,7 +1,7 @@
 """How many more failures the cell survives right now, and why not more (PML 6.3).
 
 Fault tolerance masks faults: a cell of five runs well with a replica that never joined. So the number comes from what
-the replicas have done lately, and not from the configuration. docs/internals/protocol.md has the argument.
+the replicas have done lately, and not from the configuration. No decision of the protocol uses it.
 
 Texts have no commas or equals signs, at which clients split the values of INFO. They stay the same while their cause
 does, so that a watcher can print what has changed.
@@ -13,6 +13,12 @@ nothing that has been broken for 6 s is counted.
 Voters and majority are those of the master's log, even at a follower that lags. While a change is in flight, the number
 is that of the old voters. After `recover`, a replica is no voter until it is admitted again: with three of five back,
 the majority is two, and the cell tolerates one failure.
+
+Take the voters that answer the master, keep up, and say that their disk is fit. The cell tolerates k failures if, after
+any k of them are removed, one of the rest has links to a majority, itself included. That suffices: such a replica
+passes the pre-vote, and needs only its own links for promises and acknowledgements. A replica with fewer links fails
+its pre-vote, and disturbs nobody. A master that survives has a link to each voter that counts. The rule errs low: a
+voter that the master does not reach might serve another master, but it has fallen behind meanwhile.
 """
 
 from collections.abc import Collection, Iterable, Iterator, Mapping

@@ -40,7 +40,7 @@ keys. The other lines are:
 * `process` and `lives=RUN:INSTANCE,...`: a random number of this run, and how far the disk got in its runs.
 * `notes=REPLICA:DISK:RUN:PROCESS:INSTANCE,...`: how far the peers' disks had got, which shows rollbacks.
 * `token_sha256` and `token_wait_us`: the hash of its token, and how long it waits for the end of a sub-lease.
-* The lines of `members.json` (docs/internals/formats.md), with which `members` is not compared. `members_applied=1`
+* The lines of `members.json` (`seats.py`), with which `members` is not compared. `members_applied=1`
   says that the sender's own log has come that far.
 * `level` (in force), `level_needed` and `level_max`. In a cell that began at level 3 or later, `level` is called
   `founded_level`.

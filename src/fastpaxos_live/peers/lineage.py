@@ -38,8 +38,10 @@ first restore. No write of the second one exists by then.
 Lower ids dial every 0.1 s, and higher ones call back at once. So a recovered replica that its rivals can reach usually
 ends within its start-up wait.
 
-A cell that was founded or restored with an outdated file gives way to a majority of the earlier lineage's voters. There
-are three special cases:
+A cell that was founded or restored with an outdated file has not heard of its other voters, so no majority of its own
+can correct it. So its replica also gives way if the members of the earlier lineage have its name, and a majority of
+*their* voters shows that lineage, with the named disks. Fewer would let one forgotten machine end a cell that was begun
+anew on purpose. There are three special cases:
 
 * A cell of one asks nobody when it begins, so it gives way to any member of an older founding whose generation does not
   look later. With `bootstrap = "all"` it first waits 3 s for such a call. Writes to the second cell are then only in
@@ -58,6 +60,10 @@ may look later than a founding that really came after it, and the age of the fou
 * A younger founding gives way to the majority of an older one's voters, also if that was restored. If it was recovered,
   this holds only while that generation is ahead of the clock, or while the replica is a cell of one that has not begun.
   Otherwise the callers may be a drill with a cell that was abandoned on purpose.
+
+Two restores of one backup on one day have the same generation, origin and disk ids. But each gets an epoch from the
+clock chosen, which grows by 2^20 each second, while an election adds one. So logs whose epochs are 2^19 or more apart
+are of different restores. A log without an epoch has no write, and fits any other.
 """
 
 from enum import Enum, auto

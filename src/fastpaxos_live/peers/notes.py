@@ -9,6 +9,11 @@ Replicas exchange all this when they connect, before anything else. The one that
 rebuilds. Its peers refuse it until then, as they refuse a second process on a copy of a directory.
 
 They also exchange the lineage of their logs (`lineage.py`); notes count only within one.
+
+Until it has accepted a peer, a blank disk adopts a later generation. A disk with only a promise does not: it would keep
+its vote, and a majority of such disks could choose a second log. Two empty disks don't connect before one has a
+generation, or its entries would reach a disk outside that. Until a blank disk votes with data, it never counts towards
+a majority that makes another disk give up its log.
 """
 
 from collections.abc import Callable, Sequence

@@ -2,6 +2,17 @@
 
 A replica that has missed changes of members must learn of them before it can connect to those that have the log. So a
 HELLO states the newest chosen entry that its sender knows, once the members were changed through the log.
+
+It has these lines, and so does `members.json`:
+
+* `members_at=GENERATION:INSTANCE`: when these members were in force.
+* `founders=N`: how many replicas the configuration had before the first change; a log from that time is read with it.
+* `memberID=STANDING DISK NAME CLIENT PEER ADMIN`: one for each record of the entry.
+* `addedID=INSTANCE`: for a member that was added from level 3 on, after which instance.
+* `members_founding=N`: the founding of their cell (`lineage.py`).
+
+The file adds `former`, the peer addresses that members have left, and two values from the time when it was written:
+`configured`, the replica's own address in its configuration, and the disk's `generation`.
 """
 
 from collections.abc import Iterable

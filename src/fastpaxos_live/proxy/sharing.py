@@ -1,4 +1,12 @@
-"""Opens and closes the connections that clients share (carriers.pxi), and chooses where their reads go."""
+"""Opens and closes the connections that clients share (carriers.pxi), and chooses where their reads go.
+
+Carriers of reads go to a follower if its shortest round trip is under half of the master's, and 0.3 ms less. Such a
+carrier is not bound. It closes after two silent ticks, or at any error but WRONGTYPE, which may come from a lag. The
+master then gets the reads for 10 s: those of one client after ERR or NOPERM, otherwise all.
+
+`FPL.PROXY SHARE` begins each such connection, and each near one of `Client`. It names the master's cell and generation,
+so no other history answers. A witness, a learner and a replica without a master refuse it.
+"""
 
 from dataclasses import dataclass, field
 from functools import partial

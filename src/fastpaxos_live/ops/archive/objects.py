@@ -1,4 +1,9 @@
-"""The names and the bytes of the objects in an archive (docs/internals/formats.md)."""
+"""The names and the bytes of the objects in an archive (docs/internals/formats.md).
+
+A header has 96 bytes: the magic, the version and the kind as u16, and the other fields of `Head` as u64, of which
+`offset_ms` is signed. Then come three more u64: the payload's size, its XXH3, and the XXH3 of the header up to there.
+Without entries, `first` is `last` plus 1.
+"""
 
 import re
 from collections.abc import Collection

@@ -27,6 +27,9 @@ whenever an entry needs it.
   time.
 * A blocking request, and one that moves a cursor of the feed, can't run on the copies, and waits for room for its
   bound. So does a request whose own bytes may exceed the limit by more than a quarter, which the copies would refuse.
+
+Why a ceiling is needed: a store takes its next table when five eighths of its slots are in use, and frees it again only
+when less than half are. With tiny values, room for that table would cost half of the keys.
 """
 
 from collections.abc import Iterator

@@ -3,6 +3,9 @@
 Otherwise it would leave just before their next requests, and two groups would take turns: each waits for two commits.
 Requests are counted, not connections, so pools, pipelines and followers count, too. The batch waits only if most have
 come back in time after each of the last commits, which requests at random times seldom do.
+
+It waits until as many requests have come as the last commit has answered, for at most five eighths of a commit. It does
+so only if three quarters came in that time after each of the last four commits.
 """
 
 from collections.abc import Iterable

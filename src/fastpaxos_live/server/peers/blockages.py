@@ -2,6 +2,14 @@
 
 Only the kernel's word counts. A peer's kernel acknowledges bytes however slow its process is, so a slow peer is never
 taken for a bad link. A probe has a connection of its own: on a channel it would hold up the small requests that pass.
+
+After three timeouts of one segment, a replica probes that peer with a segment of the largest size, on a connection that
+the peer drops in silence. So the check goes on without clients. Two lost probes block the link. Any other outcome frees
+it, and so does a stalled connection that goes on by itself. A link is also blocked if heartbeats come for 5 s while the
+other channel has no connection.
+
+Replicas tell each other of blocked links, since only the master's kernel sees the loss of large replies. A proxy
+between replicas acknowledges for its far side, and so hides losses there.
 """
 
 import asyncio

@@ -2,6 +2,10 @@
 
 A proxy acknowledges all that it gets, also after it has lost the other side. So only the peer's own bytes show that a
 connection works. Some channels are idle for hours, so silence counts only while this replica keeps sending.
+
+The lower id dials again once it has kept sending on a channel for 3 s, or one and a half long steps, without an answer.
+That wait doubles, up to 16 times, while new connections go silent, too, so that a slow peer can finish. To the protocol
+this is a broken connection like any other, which ends no lease.
 """
 
 import fcntl

@@ -1,6 +1,9 @@
 """`[lease] probe`: a follower asks the kernel of a silent master whether it is there (docs/internals/failover.md).
 
 This changes only when the follower asks for votes: a broken connection proves nothing, and the lease still runs.
+
+A follower that has missed two heartbeats sends the master an empty frame at each interval, and reads TCP_INFO. If
+nothing is acknowledged until the lease ends, it closes its connection, and asks for votes as after any broken one.
 """
 
 import asyncio

@@ -2,6 +2,9 @@
 
 A page is read at the source, with the offset of its stream. The cell applies the stream up to just there, and must
 then give the same replies.
+
+To learn that offset, the tool sends its reads to a master between two INFOs. If both show the same offset, the replies
+are the source's state there.
 """
 
 import marshal
