@@ -17,7 +17,7 @@ PYTHON = os.path.realpath(sys.executable)
 
 def add_python(machine: Machine) -> None:
     """Give a machine what the base images have."""
-    for name in ("python", "python3"):
+    for name in ("python", "python3", "python3.15"):  # the manual names the last one
         path = f"/usr/local/sbin/{name}"  # not a link: `venv` would look for the library beside it
         machine.run(f"""rm -f {path}; printf '#!/bin/sh\\nexec %s "$@"' {PYTHON} > {path}; chmod +x {path}""")
 
