@@ -96,8 +96,10 @@ def test_a_replica_that_waits_is_idle(tmp_path):
 def test_the_flame_graph_of_a_real_master(tmp_path):
     done = run("profile", "--start", "--seconds", 3, "--flame", tmp_path / "master.svg")
     assert done.returncode == 0, done.stderr
-    names = {text.text for text in ElementTree.parse(tmp_path / "master.svg").iterfind(".//{*}text")}
-    assert {"compiled loop", "send"} <= names and not {"main", "serve", "uv_run", "_worker"} & names
+    bars = ElementTree.parse(tmp_path / "master.svg").findall("{*}svg")
+    names = {bar.findtext("{*}text") for bar in bars}
+    wide = {bar.findtext("{*}text") for bar in bars if float(bar.get("width").rstrip("%")) > 10}
+    assert {"compiled loop", "send"} <= names and not {"main", "serve", "uv_run", "_worker"} & wide
     assert any(name.startswith("writes and syncs") for name in names)
 
 

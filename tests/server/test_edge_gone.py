@@ -128,22 +128,21 @@ def test_a_client_that_is_gone(cell: Cell, state, how: str) -> None:
 def test_all_replies_after_a_half_close(cell: Cell) -> None:
     """`printf ... | nc -N` does this."""
 
-    def is_trusted(me: int) -> bool:  # just after the stall in another test, such a client counts as given up
-        with Connection(cell.ports[me]) as client:
-            client.send(request(b"SET", b"a", b"0"))
-            client.socket.shutdown(socket.SHUT_WR)
-            return client.reply() == b"+OK"
-
-    master = cell.wait_ready()
-    for me in cell.ids:
-        wait_until(lambda me=me: is_trusted(me), "the end of the doubts")
+    def is_answered(me: int) -> bool:
         with Connection(cell.ports[me]) as client:
             client.send(request(b"SET", b"a", b"%d" % me) + request(b"GET", b"a") + request(b"CLIENT", b"GETNAME"))
             client.send(request(b"GET", b"large") * 30)
             client.socket.shutdown(socket.SHUT_WR)
-            assert [client.reply() for _ in range(3)] == [b"+OK", b"%d" % me, b"$-1"]
+            if b"the client hung up" in (first := client.reply()):  # just after a stall, as in another test
+                return False
+            assert [first, client.reply(), client.reply()] == [b"+OK", b"%d" % me, b"$-1"]
             assert all(client.reply() == b"x" * MIB for _ in range(30))
             assert client.is_closed()
+        return True
+
+    master = cell.wait_ready()
+    for me in cell.ids:
+        wait_until(lambda me=me: is_answered(me), "the end of the doubts")
     assert cell.master() == master
 
 

@@ -53,7 +53,7 @@ with Cell("file", 1, limits={"toy_ms": 7}) as cell:
         joiner.kill()
 with Cell("variable", 1, limits={"toy_ms": 7}, env={1: {"FASTPAXOS_TOY_MS": "9"}}) as cell:
     assert cell.client(1).config_get("toy") == {"toy": "9"}
-assert "#### `toy_ms`\\n\\nA toy. The default is 5, and the range is 1 to 99. CONFIG calls it `toy`." in settings()
+assert "#### `toy_ms`\\n\\nA toy. The default is 5 (range: 1 to 99). CONFIG calls it `toy`." in settings()
 assert "configuration.md#toy_ms" in changeable("cell")
 """
 
