@@ -4,7 +4,6 @@ import asyncio
 import dis
 import gc
 import inspect
-import logging
 import os
 import subprocess
 import sys
@@ -195,8 +194,6 @@ STEPS = read, write, refused, wait, select, multiop, transaction, unwrapped, wat
 @pytest.fixture(autouse=True)
 def same_steps(monkeypatch):
     monkeypatch.setattr(cell_module, "LISTED_S", 1e9)
-    # pytest keeps each record of the log, and with its exception a connection that was lost.
-    monkeypatch.setattr(logging.getLogger("redis"), "propagate", False)
 
 
 @KINDS

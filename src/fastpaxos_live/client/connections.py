@@ -251,6 +251,7 @@ class _Lending:
         self.state, self.requests_max = state, self.max_connections
         self.max_connections = self.max_connections if is_limited else _UNLIMITED
         self._in_use_connections: Any = WeakSet()
+        self._made: WeakSet[Any] = WeakSet()  # with those that never came back, which a log's record may keep
 
     def forget_loans(self) -> None:
         """Stop counting the connections in use, since a traceback may keep a lost one. The others end when released."""
@@ -272,12 +273,20 @@ class Pool(_Lending, redis.ConnectionPool):
     def reset(self) -> None:
         """Forget all connections, as after a fork."""
         super().reset()
-        self._in_use_connections = WeakSet()
+        self._in_use_connections, self._made = WeakSet(), WeakSet()
 
     def make_connection(self) -> Any:
         """Return a new connection, since none is idle."""
         self._created_connections = len(self._in_use_connections)
-        return super().make_connection()
+        self._made.add(connection := super().make_connection())
+        return connection
+
+    def disconnect(self, inuse_connections: bool = True) -> None:
+        """Close the idle connections, or all."""
+        super().disconnect(inuse_connections)
+        with self._lock:
+            for connection in self._made if inuse_connections else ():
+                connection.disconnect()
 
     def release(self, connection: Any) -> None:
         """Take a connection back."""
@@ -317,6 +326,17 @@ class AsyncPool(_Lending, redis.asyncio.ConnectionPool):
         self._lock: Any = nullcontext()
         if dispatcher := getattr(self, "_event_dispatcher", None):
             dispatcher._async_lock = self._lock
+
+    def make_connection(self) -> Any:
+        """Return a new connection, since none is idle."""
+        self._made.add(connection := super().make_connection())
+        return connection
+
+    async def disconnect(self, inuse_connections: bool = True) -> None:
+        """Close the idle connections, or all."""
+        await super().disconnect(inuse_connections)
+        for connection in [*self._made] if inuse_connections else ():
+            await connection.disconnect()
 
     async def release(self, connection: Any) -> None:
         """Take a connection back."""
