@@ -114,7 +114,7 @@ async def unwatched(client, pipeline, token):
 
 async def first(client, pipeline, token):
     for replica in client.replicas.made.values():
-        await done(replica.connection_pool.disconnect())
+        await done(replica.connection_pool.disconnect(inuse_connections=False))
         getattr(replica, "close_lines", int)()
     assert await done(client.get("db")) == b"1"
 
