@@ -65,7 +65,8 @@ class Wire:
             while data := source.recv(1 << 16):
                 if direction == "up":  # a cut while a shared connection opens would interrupt no request
                     facts["opens"] = b"\r\nSHARE\r\n" in data
-                is_spared = facts.setdefault("watches", b"MASTER" in data) or facts.get("opens")
+                    facts.setdefault("watches", b"MASTER" in data)
+                is_spared = facts.get("opens", True) or facts.get("watches")  # a refusal may precede any request
                 if not is_spared and direction in self.budgets:
                     if self.budgets[direction] < len(data):
                         self.cuts += 1
