@@ -2,9 +2,6 @@
 
 Each runs on a small and on a huge value, in a pipeline and as a trickle. Only the trickle shows work that a heartbeat
 or another timer does for a changed value. Both values are there all the time, so an idle server's work cancels out.
-
-The strings have 1 KiB and 15 MiB, and the collections 200 and 100,000 members. The trickle has 100 requests a second. A
-request is listed if it takes over twice as long on the huge value, beyond three times Redis's extra time.
 """
 
 import socket

@@ -1,9 +1,6 @@
 """`python -m bench sweep`: batch limits, fsync policy and I/O threads of a cell, under many loads.
 
 One cell serves throughout, and its settings change: first in closed loops, and then at rates that are offered.
-
-A window spans two intervals of its policy and ten usual latencies, up to 10 s. The long window that confirms a rate
-lasts as long as 16 short ones, up to 10 s, and at least as long as two.
 """
 
 import shutil

@@ -1,7 +1,4 @@
-"""`python -m bench table1`: the paper's table 1 on both cores, compared with its figures of 2006.
-
-With `--quick`, a window may be as short as 0.2 s, and filling the database ends after 36 s.
-"""
+"""`python -m bench table1`: the paper's table 1 on both cores, compared with its figures of 2006."""
 
 import shutil
 import time
