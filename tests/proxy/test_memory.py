@@ -5,6 +5,7 @@ from contextlib import ExitStack
 from pathlib import Path
 
 import pytest
+from tests.kit import SANITIZED
 from tests.kit.proxies import Connection, proxy_to
 
 from fastpaxos_live.server.sockets import FILES_RESERVED
@@ -26,7 +27,7 @@ def small(alone):
             first.ask(b"PING")
         before = peak_bytes(process)
         yield process.port
-        assert peak_bytes(process) < before + 2 * MEMORY
+        assert SANITIZED or peak_bytes(process) < before + 2 * MEMORY
 
 
 def test_long_replies_wait_for_their_clients(alone, small):

@@ -1,7 +1,6 @@
 """Both edges with real sockets and a real process: a cell of one replica for each core."""
 
 import contextlib
-import os
 import resource
 import signal
 import socket
@@ -10,6 +9,7 @@ from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
+from tests.kit import SANITIZED
 
 from fastpaxos_live.testing import Cell, Closed, Connection, request, wait_until
 
@@ -18,7 +18,6 @@ KEPT = 64 * MIB  # of the requests of a client that reads no replies
 CLIENTS_MAX = 300
 RESET = struct.pack("ii", 1, 0)  # SO_LINGER of a socket whose close sends RST
 STALLED_S = 1.0  # a sender that makes no progress for this long is stopped
-SANITIZED = "libasan" in os.environ.get("LD_PRELOAD", "")  # freed memory then stays in the process
 MEMORY_BYTES = 64 * MIB  # more than one client may take, less than the tests send
 
 
