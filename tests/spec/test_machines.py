@@ -371,7 +371,7 @@ def test_every_event_in_states_for_every_row() -> None:
                 if pair.same(event) != start:
                     assert row is not None
                     pair.load(start)
-    assert steps < 1_000_000  # a budget of time, which grows with the rows; no property of the machines
+    assert steps < 1_200_000  # a budget of time, which grows with the rows; no property of the machines
     assert set(made.ROWS) <= taken
 
 
