@@ -41,6 +41,7 @@ WIDE: dict[str, tuple[int, ...]] = {
 }
 FEW = {"partners": (0, 12), "sent": (3,), "accepted": (6, 9), "promised": (6, 13), "lease": (3, 6)}  # for these fields
 FEW_OF = {"Lend": {"sent": (6,), "lease": (0, 3)}}  # a sub-lease is asked for after Enable; an announcement has none
+FEW_OF["HeartbeatAck"] = {"sent": (3, 6)}  # only a later heartbeat confirms a read
 
 Event = dict[str, int]  # a message, with all fields
 Log = list[tuple[int, int]]  # number and time of instances 1, 2, ...
@@ -232,6 +233,8 @@ def events(name: str, values: dict[str, Any]) -> Iterator[Event]:
 def random_event(random: Random, values: dict[str, Any], wanted: list[str]) -> Event:
     name = random.choice(wanted if random.random() < 0.2 else kinds())
     fields = {field: random.choice(some) for field, some in domains(name, values).items()}
+    if "partners" in fields and name != "Crashed" and random.random() < 0.8:  # or few answers would make a majority
+        fields["partners"] = 0
     return NOTHING | {"type": made.MESSAGES.index(name)} | fields
 
 
@@ -322,7 +325,14 @@ def situation(values: dict[str, Any]) -> tuple[int, ...]:
     """Return the states of the machines, and what else decides which rows can follow."""
     is_drained = values["reign.proposed"] == values["acceptor.chosen"]
     more = values["lessor.holders"] > 0, is_drained, values["coordinator.votes"]
-    return *(values[f"{key}.state"] for key in KEYS), *more
+    leased = sum(map(bool, values["reign.heard"])), values["majority.crashed"] > 0
+    return *(values[f"{key}.state"] for key in KEYS), *more, *leased
+
+
+def may_lend(values: dict[str, Any]) -> bool:
+    """Return whether a master serves with sub-leases, and nothing else is under way."""
+    states = (UNIT.machines[key].states[values[f"{key}.state"]] for key in ("reign", "membership", "lessor"))
+    return [*states] == ["serving", "stable", "lending"]
 
 
 @cache
@@ -336,7 +346,10 @@ def reached() -> list[tuple[dict[str, Any], Event]]:
         side = Reference(STANDARD, LOG)
         if found and random.random() < 0.8:  # also start from states that are hard to reach
             rows = [*found.values()][-NEWEST if random.random() < 0.5 else 0 :]
-            side.load(random.choice([*random.choice(rows).values()]))
+            states = [*random.choice(rows).values()]
+            if random.random() < 0.3:  # the lessor's rows need much of what a master can have
+                states = [one for one in found.get("reign.heartbeat_acked", {}).values() if may_lend(one)] or states
+            side.load(random.choice(states))
         wanted = [name for one, row in UNIT.rows() if f"{one.key}.{row.name}" not in early for name in row.events]
         for state, event, row in walk(side, random, wanted):
             after = side.values()
