@@ -197,7 +197,7 @@ def test_both_cores_take_the_same_rows_and_change_the_same(plan: str) -> None:
 # Too few runs meet this for any choice of seeds to last; tests/core/replica/test_handover.py brings it about.
 TAKEN_BY_HAND = {"handover.decline"}
 REPLAYED = {"acceptor.recall", "acceptor.learn", "acceptor.exclude", "acceptor.include", "membership.changed"}
-REPLAYED |= {"confirmation.forget"}  # it is taken with the last of these
+REPLAYED |= {"confirmation.forget"}  # each change of members takes it, so a replayed one does, too
 
 
 def rows_taken(seed: int, core: str, plan: str) -> list[str]:

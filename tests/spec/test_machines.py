@@ -233,7 +233,8 @@ def events(name: str, values: dict[str, Any]) -> Iterator[Event]:
 def random_event(random: Random, values: dict[str, Any], wanted: list[str]) -> Event:
     name = random.choice(wanted if random.random() < 0.2 else kinds())
     fields = {field: random.choice(some) for field, some in domains(name, values).items()}
-    if "partners" in fields and name != "Crashed" and random.random() < 0.8:  # or few answers would make a majority
+    # Answers that name partners seldom add up to a majority, so most name none.
+    if "partners" in fields and name != "Crashed" and random.random() < 0.8:
         fields["partners"] = 0
     return NOTHING | {"type": made.MESSAGES.index(name)} | fields
 
