@@ -13,7 +13,7 @@ OF_MANUAL = (
     f'{_PEERS} --beside "compiled with leases" '
     f"--load {_SETS},GET:50x1,GET:50x16,SET:16x1:64K,HSET:50x1,ZADD:50x16,scripts,bullmq",
     f"{_PEERS} --sync {CLOUD_SYNC_MS}ms --delay {CLOUD_DELAY_MS}ms --load {_SETS},cloud",
-    'peers --beside "embedded log" --beside pysyncobj --load log', "beside clients", "beside proxy",
+    'peers --beside "embedded log" --beside pysyncobj --beside sqlite --load log', "beside clients", "beside proxy",
     "sweep --quick", "failover --times 10 --beside valkey", "outage",
     *(f"failover --times 3 --fault {fault}" for fault in ("stop", "cut", "hang", "transfer")),
     "latency --commits", "commands --saturated --cores 16", "recovery", "table1 --no-snapshots --seconds 3",
