@@ -50,7 +50,7 @@ class Load:
 
     def __init__(self, cell: Cell) -> None:
         self.cell = cell
-        self.replicas = cell.members()  # that have a client
+        self.replicas = [i for i in cell.members() if i not in cell.witnesses]  # that have a client
         self.acknowledged: Counter[int] = Counter()  # by client
         self.possible: dict[str, set[int | None]] = {}  # values by key: two after an unknown outcome
         self._errors: list[BaseException] = []

@@ -118,7 +118,7 @@ class MixedCell(Cell):
         yield
         missed = self.info(self.master())["instance_committed"]
         self.start(i)
-        if i in self.learners:  # which are never ready, and which the cell's health does not wait for
+        if i in self.learners | self.witnesses:  # which are never ready; health does not wait for a learner
             self.wait_applied(i, missed)
         elif i in self.running_version(NEW):
             self.until(lambda: self.is_ready(i), "/readyz")
