@@ -1,12 +1,11 @@
-"""The figures that a reader sees first: the README's rates and summary, and the paper's table in the paper's form."""
+"""The figures that a reader sees first: the README's rates, and the paper's table in the paper's form."""
 
 import re
 from collections.abc import Mapping, Sequence
 from statistics import fmean, stdev
-from textwrap import fill
 from typing import Any
 
-from . import headlines, paper
+from . import paper
 from .intervals import deviation_text
 from .kinds import Result, peer_title, rounded_text
 from .latencies import latency_text, shown
@@ -28,7 +27,6 @@ _SYSTEMS = {
     "valkey WAITAOF": "{} for 1 of 2 replicas",
     "redis alone": "one {}",
 }
-_COLUMNS = 120
 
 
 def steady(text: str, spread_max: int = MANUAL_SPREAD_MAX) -> str:
@@ -62,20 +60,6 @@ def rates(peers: Result) -> Table:
         if row["load"] in _LOADS:
             table.add_row(_LOADS[row["load"]], *(_rate_and_p99(row["results"].get(name, {})) for name in names))
     return table
-
-
-def summary(table1: Result, peers: Result) -> str:
-    """Return two sentences: the mean and the worst load beside a lone server, and the paper's loads."""
-    *_, lone = headlines.of_peers(peers)
-    python, published = headlines.of_paper(table1)
-    cell = peer_title(peers, "compiled")
-    return fill(
-        f"Over {len(lone.ratios)} loads, a {cell} has {lone.mean.value:.2f} times the rate of "
-        f"{lone.beside.replace(', without', ' without')}; under its worst load ({lone.worst.load}) it has "
-        f"{lone.worst.value:.2f}. Under the paper's loads, five replicas have {python.mean.value:.0f} times the rate "
-        f"of our Python reference, and {published.mean.value:.0f} times what the paper reports for machines of 2006.",
-        _COLUMNS,
-    )
 
 
 def paper_tables(table1: Result) -> list[Table]:

@@ -1,4 +1,4 @@
-"""The README's table: the cell's rate as a multiple of that of others, on average and where it does worst."""
+"""The cell's rate as a multiple of that of others, on average and where it does worst."""
 
 from collections.abc import Iterator, Sequence
 from statistics import geometric_mean

@@ -208,8 +208,6 @@ def _front(runs: Sequence[Result]) -> dict[str, str]:
         sizes = front.paper_tables(table1)
         head, *five = (line[:7] for line in sizes[0].lines())
         tables |= _marked([table1], {"paper-table": "\n\n".join(map(_titled, sizes)), "paper": _table(head, five)})
-        if peers and _has_rivals(peers):
-            tables |= _marked([table1, peers], {"summary": front.summary(table1, peers)})
     if run := _newest(runs, "hotpath", lambda run: True):
         main = run | {"rows": [row for row in run["rows"] if row["part"].startswith(_MAIN_PARTS)]}
         if parts := [part for part in parts_of(main) if isinstance(part, Table) and part.rows]:

@@ -147,7 +147,7 @@ def peers_result(rates, sync_ms=0, delay_ms=0, factor=2):
     return results.result("peers", results.Facts(known, "", f"2026-01-01T0{sync_ms}"), settings, rows)
 
 
-def test_the_ratios_of_the_readme_are_means_and_worst_loads():
+def test_the_ratios_are_means_and_worst_loads():
     five = {"replicas": 5, "workers": 20, "value_bytes": 5, "paper_rps": 500}
     cores = [five | {"rps": rate, "rps_of_rounds": [rate, 2000]} for rate in (5000, 1000)]
     times = [{"name": name, "ratio": ratio, "ratio_of_rounds": [ratio]} for name, ratio in (("GET", 2), ("SET", 0.5))]
@@ -191,15 +191,14 @@ def kept_result(kind):
 def test_the_embedded_log_is_set_beside_the_other_library():
     run = next(filter(markdown._is_of_log, results.load_kept(ROOT / markdown.PICTURES / markdown.KEPT)))
     (header, *_, last), of = next(iter(peers.tables(run))).lines(), run["rows"][-1]["results"]
-    assert header[-1] == "embedded log / PySyncObj"
-    assert last[-1].startswith(f"{of['embedded log']['rps'] / of['pysyncobj']['rps']:.2f} (")
+    ratio = last[header.index("embedded log / PySyncObj")]
+    assert ratio.startswith(f"{of['embedded log']['rps'] / of['pysyncobj']['rps']:.2f} (")
 
 
 def test_the_readme_names_what_was_measured():
     run = peers_result((8000, 500))
     run["settings"]["replicas"] = 5
-    assert "Valkey, WAITAOF for 1 of 2 replicas" in front.rates(run).lines()[0]
-    assert "a cell of 5 has 2.00 times the rate of Redis 8.8.0" in front.summary(kept_result("table1"), run)
+    assert {"cell of 5", "Valkey, WAITAOF for 1 of 2 replicas"} <= {*front.rates(run).lines()[0]}
 
 
 def test_the_papers_table_has_five_replicas_first_and_plain_latencies():
