@@ -58,15 +58,23 @@ def test_what_was_submitted_is_told_now_and_at_the_next_start(tmp_path: Path, co
     assert seen == [*expected, (last, b"last")]
 
 
+def assert_ended_by(cause, *results):
+    """A program that awaits a future may never see the exception of `run` in another way."""
+    for result in results:
+        error = result.exception(WAIT_S)
+        assert isinstance(error, Ended) and error.__cause__ is cause
+        assert str(error) == f"the member has {'stopped' if cause is None else 'failed'}"
+
+
 def test_what_the_program_raises_ends_it(tmp_path: Path) -> None:
     def refuse(_instance: int, value: bytes) -> None:
         raise RuntimeError(value.decode())
 
     log = make(tmp_path / "data", refuse)
-    result = log.submit(b"no good")
-    with pytest.raises(RuntimeError, match="no good"):
+    results = [log.submit(b"no good"), log.execute(b"behind it")]
+    with pytest.raises(RuntimeError, match="no good") as raised:
         log.run()
-    assert isinstance(result.exception(WAIT_S), Ended)
+    assert_ended_by(raised.value, *results, log.submit(b"late"), log.barrier(), log.hand_over())
 
 
 @pytest.mark.parametrize("error", [KeyboardInterrupt, RuntimeError])
@@ -90,8 +98,7 @@ def test_whoever_submits_too_late_is_told(tmp_path: Path) -> None:
     early = log.submit(b"early")
     log.stop()
     log.run()
-    assert isinstance(early.exception(WAIT_S), Ended)
-    assert isinstance(log.submit(b"late").exception(WAIT_S), Ended)
+    assert_ended_by(None, early, log.submit(b"late"))
     with pytest.raises(RuntimeError, match="has ended"):
         log.run()
 
@@ -134,10 +141,10 @@ def test_settings_that_can_not_be_are_told(tmp_path: Path, settings: dict[str, A
 
 def test_a_member_without_its_directory_does_not_run(tmp_path: Path) -> None:
     log = make(tmp_path / "missing", lambda *_: None, new=False)
-    result = log.submit(b"early")
-    with pytest.raises(DataDirError):
+    results = log.submit(b"early"), log.barrier(), log.hand_over()
+    with pytest.raises(DataDirError) as raised:
         log.run()
-    assert isinstance(result.exception(WAIT_S), Ended)
+    assert_ended_by(raised.value, *results)
 
 
 def test_a_second_run_does_not_disturb_the_first(tmp_path: Path) -> None:

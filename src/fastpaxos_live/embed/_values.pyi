@@ -19,6 +19,9 @@ class Result(Future[_T]):
     def settle(self, result: Any = None, error: BaseException | None = None) -> None:
         """End it, unless it has ended or was cancelled."""
 
+    def abandon(self) -> None:
+        """End it with Ended, unless it has ended or was cancelled."""
+
     def skip(self, number: int) -> None:
         """End it, since the snapshot with this number has its value."""
 
@@ -27,6 +30,7 @@ class Intake:
 
     is_awake: bool  # the member will look again by itself, so `add` need not wake it
     thread: int | None  # the id of the thread that ends its futures, and so must not wait for them
+    cause: BaseException | None  # of each Ended
 
     def __init__(self, wake: Callable[[], object]) -> None: ...
     def __len__(self) -> int: ...

@@ -158,6 +158,10 @@ cdef class Request:
         if self.intake is not None and (self._state is RUNNING or self.begin()):
             self.end(result, error)
 
+    def abandon(self):
+        if self.intake is not None:
+            self.settle(None, Ended.after(self.intake.cause))
+
     def skip(self, number):
         if not self.wants_reply:
             self.settle(number)
@@ -177,7 +181,7 @@ cdef object result_type = Result
 @cython.final
 cdef class Intake:
     cdef public bint is_awake
-    cdef public object thread
+    cdef public object thread, cause
     cdef object waiting, wake
     cdef Py_ssize_t bytes
     cdef bint is_closed
@@ -204,7 +208,7 @@ cdef class Intake:
         one.wants_reply, one.cost = wants_reply, len(one.value) + value_cost
         append = self.waiting.append
         if self.is_closed:
-            error = Ended()
+            error = Ended.after(self.cause)
         elif is_too_long or len(one.value) > value_max:
             error = ValueError(f"a value has at most {value_max} bytes")
         elif self.bytes + one.cost > waiting_max:
@@ -252,7 +256,7 @@ cdef class Intake:
     def close(self):
         self.is_closed = True
         for one in self.take_all():
-            one.settle(None, Ended())
+            one.abandon()
 
 
 cdef bytes bundle_of(list requests, Py_ssize_t size):
@@ -370,4 +374,4 @@ cdef class Values:
 
     def abandon(self):
         for one in self.results:
-            one.settle(None, Ended())
+            one.abandon()

@@ -14,7 +14,6 @@ from functools import partial
 from ..interfaces import LogMember
 from ._values import Intake, Result
 from .delivery import Delivery
-from .errors import Ended
 from .messages import ANSWER, HEAD, QUESTION
 from .program import Call, Program
 
@@ -30,7 +29,7 @@ class Question:
 
 def _abandon(results: list[Result[int]]) -> None:
     for result in results:
-        result.settle(None, Ended())
+        result.abandon()
 
 
 class Barriers:

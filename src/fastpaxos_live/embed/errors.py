@@ -14,6 +14,13 @@ class Busy(Exception):
 class Ended(Exception):
     """The log ended before the value came out of it. The value may be in the log, may still enter it, or never will."""
 
+    @classmethod
+    def after(cls, cause: BaseException | None) -> Ended:
+        """Return one for a member whose `run` raises `cause`, which a program that awaits a future could miss."""
+        error = cls("the member has stopped" if cause is None else "the member has failed")
+        error.__cause__ = cause
+        return error
+
 
 class Fenced(Exception):
     """The log had another epoch than the value asked for. No member applies the value."""

@@ -272,16 +272,20 @@ class Log:
         member, session = self._member, self._session
         self._thread = session.values.thread = session.waiting_barriers.thread = get_ident()
         thread = Thread(target=member.run, name="member", daemon=True)
+        cause = None
         try:
             session.open()
             thread.start()
             with _between_callbacks(member.leave):
                 self._program.serve(member.loan.wait)
-        finally:  # also after Ctrl-C or the program's error
+        except BaseException as error:  # Ctrl-C, or the program's error
+            cause = error
+            raise
+        finally:
             member.leave()
             if thread.ident is not None:
                 thread.join()
-            member.close()
+            member.close(member.error if cause is None else cause)
             self._thread = -1
             self._tell(session.reign)
         if member.error is not None:

@@ -96,6 +96,7 @@ class Member:
         self._has_served = self._has_ended = False
         self._is_left = False  # the program takes nothing any more
         self._over = False  # requests from now on fail
+        self._cause: BaseException | None = None  # of that
         self._lock = RLock()  # a signal handler may call `stop` within `submit`
 
     def name_of(self, id: int) -> str | None:
@@ -128,7 +129,7 @@ class Member:
                 self._requests[result] = work
                 self._wake(self._begin_requests)
         if is_over:
-            result.set_exception(Ended())
+            result.set_exception(Ended.after(self._cause))
         return result
 
     def _begin_requests(self) -> None:
@@ -159,7 +160,7 @@ class Member:
                 self._reports.add(report)
                 self._wake(lambda: self._saver.wake())
         if over:
-            report.done[0].set_exception(Ended())
+            report.done[0].set_exception(Ended.after(self._cause))
 
     def stop(self) -> None:
         self._stopping = True
@@ -185,17 +186,17 @@ class Member:
             self.program.hurry()
         self.program.end()
 
-    def close(self) -> None:
-        """End all futures, and all later ones. `run` must have returned, or never begin."""
+    def close(self, cause: BaseException | None) -> None:
+        """End all futures, and all later ones, with that cause. `run` must have returned, or never begin."""
         with self._lock:
-            self._over = True
+            self._over, self._cause = True, cause
         while self._reports.first() is not None:
             for result in self._reports.end():
                 if result.set_running_or_notify_cancel():
-                    result.set_exception(Ended())
+                    result.set_exception(Ended.after(self._cause))
         while self._requests:
-            self._requests.popitem()[0].set_exception(Ended())
-        self.session.close()
+            self._requests.popitem()[0].set_exception(Ended.after(self._cause))
+        self.session.close(cause)
 
     def _on_room(self) -> None:
         self._room.ring()

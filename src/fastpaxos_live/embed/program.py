@@ -11,7 +11,7 @@ from typing import Any, BinaryIO, NamedTuple
 from ..disk.progress import Mark, Moment, Origin, Position, Progress
 from ..host.runtime import Job
 from ._values import Result, Values, now_ns
-from .errors import Ended, WrongState
+from .errors import WrongState
 
 BACKLOG_BYTES_MAX = 64 << 20  # then the member takes no entries; each value counts VALUE_COST extra
 BATCH_BYTES_MAX = 4 << 20  # counted likewise; the entry that exceeds it is the last one
@@ -125,7 +125,7 @@ class Program:
         def abandon() -> None:
             data.close()
             for result in skipped:
-                result.settle(None, Ended())
+                result.abandon()
 
         self.add(Call(work, abandon))
 

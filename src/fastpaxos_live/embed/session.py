@@ -101,8 +101,9 @@ class Session:
             member.tell_commit()
         return waits
 
-    def close(self) -> None:
-        """End all futures, and all later ones."""
+    def close(self, cause: BaseException | None = None) -> None:
+        """End all futures, and all later ones, with that cause."""
+        self.values.cause = self.waiting_barriers.cause = cause
         for part in self.program, self.submissions, self.values, self.barriers, self.waiting_barriers:
             part.close()
         self._note(Reign(0, self.reign.epoch))

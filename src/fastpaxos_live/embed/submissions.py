@@ -19,7 +19,6 @@ from ..disk.progress import BUNDLE, Progress, origin_fields
 from ..interfaces import LogMember
 from ..spec.formats import NOOP, OPERATIONS
 from ._values import VALUE_COST, Intake, Result
-from .errors import Ended
 from .messages import HEAD
 
 UNDER_WAY_BYTES_MAX = 4 << 20  # of one member's submissions at the master, and not out of the log yet
@@ -128,7 +127,7 @@ class Submissions:
     def close(self) -> None:
         """End the futures of all submissions."""
         for result in self.finish(self._tickets):
-            result.settle(None, Ended())
+            result.abandon()
 
     def _stamp(self, wall_ms: int) -> bool:
         # Proposes a timestamp if one is due, and returns whether values may follow. They wait for the first one of an
