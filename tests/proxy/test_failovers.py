@@ -173,14 +173,17 @@ def test_a_stop_answers_what_has_come_and_removes_the_socket(alone, tmp_path):
 
 
 @pytest.mark.long
-def test_refusals_at_the_start(alone, proxy, tmp_path):
+def test_refusals_at_the_start(alone, proxy, tmp_path, monkeypatch):
     port = free_ports(1)[0]
     assert_one_line(run("proxy", alone.addresses(), "--port", proxy.port), 1, "in use")
     assert_one_line(run("proxy", alone.addresses(), "--bind", "0.0.0.0"), 2, "--tls-cert")
     assert_one_line(run("proxy", alone.addresses(), "--tls-cert", tmp_path / "none"), 2, "No such file")
     with Cell(tmp_path / "locked", 1, password="secret") as cell:
-        done = run("proxy", cell.addresses(), "--port", port)
-        assert done.returncode == 1 and "refuses the proxy: NOAUTH" in done.stderr.splitlines()[-1]
+        for code, password in ("NOAUTH", ""), ("WRONGPASS", "another"):
+            monkeypatch.setenv("FASTPAXOS_PASSWORD", password)
+            done = run("proxy", cell.addresses(), "--port", port)
+            last = done.stderr.splitlines()[-1]
+            assert done.returncode == 1 and f"refuses the proxy: {code}" in last and "FASTPAXOS_PASSWORD" in last
 
 
 @pytest.mark.long

@@ -12,7 +12,7 @@ from itertools import chain
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, NamedTuple
 
-from ..client.login import Login, Reloading, Trust
+from ..client.login import ADVICE, Login, Reloading, Trust
 from ..codec.reply import ERR_CLIENTS_FULL
 from ..host.lingering import LINGER_S
 from ..proxy._relay import End
@@ -150,7 +150,8 @@ class ProxyServer:
             listener.start()
         self._log.info("listening", on=" ".join(chain(*places.values())))
         if clients_max < CLIENTS_MAX:
-            self._log.warning("it takes fewer clients: the process may not open more files", clients_max=clients_max)
+            hint = f"{CLIENTS_MAX} clients need a higher `ulimit -Hn`"
+            self._log.warning("the limit of open files restricts the clients", clients_max=clients_max, hint=hint)
 
     async def _watch(self, stop: asyncio.Event, notifier: Notifier) -> None:
         master, told_at, has_warned = self.proxy.master, self._loop.time(), False
@@ -162,6 +163,8 @@ class ProxyServer:
                 address, error = next(iter(master.refusals.items()))
                 if error.startswith("ERR unknown command"):
                     error = "it is no cell of release 0.8.0 or later"
+                elif error.startswith(("NOAUTH", "WRONGPASS")):
+                    error = f"{error.rstrip('.')} ({ADVICE})"
                 raise Refused(f"{address} refuses the proxy: {error.removeprefix('ERR ')}")
             if master.silent_s() > TELL_S and self._loop.time() > told_at + TELL_S:
                 told_at, problems = self._loop.time(), (f"{at}: {why}" for at, why in master.problems.items())
