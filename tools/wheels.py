@@ -11,6 +11,7 @@ import shutil
 import subprocess
 import sys
 from collections.abc import Mapping, Sequence
+from itertools import count
 from pathlib import Path
 from tempfile import TemporaryDirectory
 
@@ -66,11 +67,17 @@ def portable(environment: Mapping[str, str]) -> dict[str, str]:
 
 
 def run(*command: str | Path, **variables: str) -> None:
-    """Run a command, and end the program with its output if it fails."""
-    done = subprocess.run(
-        command, env=portable(os.environ) | variables, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True)
-    if done.returncode:
-        sys.exit(f"{done.stdout}wheels: this failed: {shlex.join(map(str, command))}")
+    """Run a command, with a line each minute, and end the program with its output if it fails."""
+    environment = portable(os.environ) | variables
+    with subprocess.Popen(command, env=environment, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True) as job:
+        for minutes in count(1):
+            try:
+                output = job.communicate(timeout=60)[0]
+                break
+            except subprocess.TimeoutExpired:
+                print(f"  still at work ({minutes} min)", file=sys.stderr, flush=True)
+    if job.returncode:
+        sys.exit(f"{output}wheels: this failed: {shlex.join(map(str, command))}")
 
 
 def _unpacked(directory: str, names: list[str]) -> set[str]:
