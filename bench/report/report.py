@@ -133,8 +133,7 @@ def pictures(result: Result, out: Path) -> list[Path]:
 def need(*packages: str) -> None:
     """Raise ReportError unless these packages are installed."""
     if missing := [name for name in packages if find_spec(name) is None]:
-        raise ReportError(
-            f"{', '.join(missing)} not installed (pip install {' '.join(missing)}): pictures need the extra `plots`")
+        raise ReportError(f"pictures need {', '.join(missing)} (pip install 'fastpaxos-live[plots]')")
 
 
 # --- results
