@@ -59,7 +59,7 @@ def test_what_was_submitted_is_told_now_and_at_the_next_start(tmp_path: Path, co
 
 
 def assert_ended_by(cause, *results):
-    """A program that awaits a future may never see the exception of `run` in another way."""
+    """Check the cause, since a program that awaits a future may not see the exception of `run`."""
     for result in results:
         error = result.exception(WAIT_S)
         assert isinstance(error, Ended) and error.__cause__ is cause
