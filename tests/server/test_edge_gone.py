@@ -109,11 +109,12 @@ STATES = [idle, mid_request, full, lingering, in_flight, forwarded, without_a_ma
 def test_a_client_that_is_gone(cell: Cell, state, how: str) -> None:
     master = cell.wait_ready()
     me = next(i for i in cell.ids if i != master) if state is forwarded else master
-    before = present(cell, me)
+    # The connection of an earlier INFO may still count for a moment.
+    before = wait_until(lambda: (now := present(cell, me))[0] == 1 and now, "only the asking client")
     with ExitStack() as stack, Connection(cell.ports[me], timeout=0.5, receive_buffer=4096) as client:
         state(cell, stack, client, me)
         if state is not lingering:  # which ends by itself, later
-            assert int(cell.info(me)["connected_clients"]) == before[0] + 1
+            wait_until(lambda: present(cell, me)[0] == before[0] + 1, "the client to count", GONE_S)
         if how == "FIN":
             client.socket.shutdown(socket.SHUT_WR)  # and the client reads nothing, like a peer that is cut off
         else:
