@@ -96,7 +96,7 @@ class Member:
         self._has_served = self._has_ended = False
         self._is_left = False  # the program takes nothing any more
         self._over = False  # requests from now on fail
-        self._cause: BaseException | None = None  # of that
+        self._cause: BaseException | None = None  # of each Ended
         self._lock = RLock()  # a signal handler may call `stop` within `submit`
 
     def name_of(self, id: int) -> str | None:
