@@ -8,13 +8,17 @@ from pysyncobj import SyncObj, SyncObjConf, replicated
 
 from ..load.callers import KEY_BYTES, answer_questions, load
 
+# With 1,000 puts in flight, a leader is silent for longer than the default of 0.4 s. An election then drops puts, whose
+# callbacks never come.
+TIMEOUTS_S = {"raftMinTimeout": 5, "raftMaxTimeout": 7, "connectionTimeout": 10}
+
 
 class Store(SyncObj):
     """A replicated dictionary."""
 
     def __init__(self, own: str, others: list[str], journal: str) -> None:
         # `measure` turns batching on and off; only a node that starts without it can be woken by a new command.
-        super().__init__(own, others, SyncObjConf(journalFile=journal, appendEntriesUseBatch=False))
+        super().__init__(own, others, SyncObjConf(journalFile=journal, appendEntriesUseBatch=False, **TIMEOUTS_S))
         self._values: dict[bytes, bytes] = {}
 
     @replicated
