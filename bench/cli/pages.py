@@ -14,8 +14,9 @@ from ..report import machine, markdown, results
 from ..report import report as report_run
 from ..report.results import OUT
 from ..runs import docs as docs_run
-from .running import INTERRUPTED, fail, need_checkout
+from .running import INTERRUPTED, check_writable, fail, need_checkout
 
+_PASSED = "passed"  # marks a command's directory, since one that fails may leave a result, too
 _AllowBusy = Annotated[bool, typer.Option("--allow-busy", help="Write figures of a busy machine, with a remark.")]
 _AllowPartial = Annotated[bool, typer.Option("--allow-partial", help="Write tables that lose rows or columns.")]
 
@@ -67,6 +68,7 @@ def docs(
     only: Annotated[list[str] | None, typer.Option(help="Run these commands, such as peers,stages, or all.")] = None,
     out: Annotated[Path, typer.Option(help="Directory for the results.")] = OUT / "docs",
     pages: Annotated[Path | None, typer.Option(help="Another checkout, whose pages get the tables.")] = None,
+    resume: Annotated[bool, typer.Option("--resume", help="Skip the commands that passed in the last run.")] = False,
     allow_busy: _AllowBusy = False,
     allow_partial: _AllowPartial = False,
 ) -> None:
@@ -83,15 +85,21 @@ def docs(
         fail(f"{root} has no page with a place for a table", 2)
     if not allow_busy and (busy := busy_machine.remark(machine.lasting_busy_share())):  # not after all measurements
         fail(f"{busy}, so nothing was measured or changed (--allow-busy goes on, and marks the tables)", 1)
+    check_writable(out)
     places = [out / "-".join(word.lstrip("-") for word in line if "," not in word) for line in lines]
+    for at in () if resume else places:
+        (at / _PASSED).unlink(missing_ok=True)
+    left = [line for line, at in zip(lines, places, strict=True) if not (at / _PASSED).exists()]
 
     def execute(line: list[str]) -> bool:
-        arguments = [*line, "--out", str(places[lines.index(line)])]
+        arguments = [*line, "--out", str(at := places[lines.index(line)])]
         if (code := context.find_root().command.main(arguments, standalone_mode=False)) == INTERRUPTED:
             raise typer.Exit(code)
+        if not code:
+            (at / _PASSED).touch()
         return not code
 
-    failed = docs_run.run(lines, execute, Console(stderr=True))
+    failed = docs_run.run(left, execute, Console(stderr=True))
     lacking = {line.split()[0] for line in failed}  # several commands may share a table
     files = (at / f"{docs_run.kind_of(line)}.json" for at, line in zip(places, lines, strict=True))
     if found := [file for file, line in zip(files, lines, strict=True) if line[0] not in lacking]:
@@ -106,4 +114,4 @@ def docs(
             if not failed:
                 raise
     if failed:
-        fail(f"these failed, and their tables are as before: {'; '.join(failed)}", 1)
+        fail(f"these failed, and their tables are as before (--resume repeats them): {'; '.join(failed)}", 1)

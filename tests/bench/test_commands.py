@@ -19,7 +19,7 @@ from bench.report import markdown, results
 from bench.report.tables import Table, parts_of
 from bench.runs import failover, hotpath, latency, load, many_cores, peers, scale, workloads
 from bench.runs.failover import Acknowledged
-from bench.systems import etcd
+from bench.systems import etcd, libraries
 from bench.systems.contestants import Workload
 from rich.console import Console
 from tests.bench.killed import command_to_kill
@@ -123,6 +123,16 @@ def test_peers_with_bullmq(tmp_path, monkeypatch):
 
 
 @pytest.mark.long
+@pytest.mark.timed
+def test_pysyncobj_answers_a_thousand_callers(tmp_path):
+    with libraries.pysyncobj(tmp_path / "nodes") as (peer,):
+        for _ in range(2):  # the first measurement of a load tries both of its modes
+            for shape in Shape(50, 1), Shape(50, 20):
+                assert peer.measure(Workload("SET", shape, 16), 2)["rps"] > 0
+        assert peer.measure(Workload("SET", Shape(50, 21), 16), 2)["rps"] > 0
+
+
+@pytest.mark.long
 def test_docs_measures_and_writes_the_marked_tables(tmp_path):
     (tmp_path / "docs").mkdir()
     page = tmp_path / "docs" / "page.md"
@@ -133,6 +143,21 @@ def test_docs_measures_and_writes_the_marked_tables(tmp_path):
     assert "| part | compiled |" in page.read_text() and "| store put |" in page.read_text()
     done = bench("docs", "--only", "nothing")
     assert done.returncode == 2 and "expected one of peers" in done.stderr
+
+
+@pytest.mark.long
+def test_docs_resumes_with_what_has_not_passed(tmp_path, monkeypatch):
+    monkeypatch.setenv("PATH", "")  # `stages` then lacks its tools
+    (page := tmp_path / "README.md").write_text(old := "<!-- bench: hotpath -->\nold\n<!-- end -->\n")
+    out = tmp_path / "out"
+    command = ("docs", "--only", "hotpath,stages", "--allow-busy", "--pages", str(tmp_path), "--out", str(out))
+    (out / "stages").mkdir(parents=True)
+    (out / "stages" / "passed").touch()  # of an earlier run
+    assert "--resume" in bench(*command).stderr
+    page.write_text(old)
+    done = bench(*command, "--resume")
+    assert done.returncode == 1 and "1 of 1: stages" in done.stderr and "| store put |" in page.read_text()
+    assert "can't write to" in bench(*command, "--out", str(page)).stderr
 
 
 @pytest.mark.long
