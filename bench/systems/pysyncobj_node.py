@@ -2,6 +2,7 @@
 
 import sys
 from collections.abc import Callable
+from time import sleep
 from typing import Any
 
 from pysyncobj import SyncObj, SyncObjConf, replicated
@@ -34,7 +35,10 @@ def main(own: str, others: str, journal: str) -> None:
 
     def measure(batches: bool, **asked: Any) -> dict[str, Any]:
         store.conf.appendEntriesUseBatch = batches  # with it, PySyncObj's default, entries wait for a timer of 0.1 s
-        return load(put, lambda _, failure: failure, **asked)
+        found = load(put, lambda _, failure: failure, **asked)
+        while any(at < store.raftCommitIndex for name, at in store.getStatus().items() if "match_idx_server" in name):
+            sleep(0.01)  # a follower that catches up would take a processor from the next system
+        return found
 
     answer_questions(lambda: store.isReady() and store._isLeader(), measure)
 
