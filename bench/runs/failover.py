@@ -296,7 +296,7 @@ def beside_tables(result: dict[str, Any]) -> Parts:
     columns = "clients", "median pause, ms", "longest", "writes without OK", "acknowledged and lost"
     table = Table.headed(f"kill -9 of the master, {result['settings']['times']} times", *columns, name="sentinels")
     for name, of in kinds.failover_lines(result).items() if "beside" in result else ():
-        table.add_row(name, f"{of['median_ms']:,.0f}", f"{of['max_ms']:,.0f}", f"{of['errors']}", f"{len(of['lost'])}")
+        table.add_row(name, *(f"{n:,.0f}" for n in (of["median_ms"], of["max_ms"], of["errors"], len(of["lost"]))))
     yield table
     yield from (f"{name}: {of['settings']}" for name, of in result.get("beside", {}).items())
 
