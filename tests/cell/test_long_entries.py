@@ -107,12 +107,13 @@ def test_the_master_stays(tmp_path, replicas, mib):
         assert line.passed < (replicas + 0.5) * mib * MIB  # once to the master, and once to each follower
 
 
-# On a busy machine, the reference core takes longer than the election timeout to copy the value.
-@pytest.mark.parametrize("core", ["cython", pytest.param("python", marks=pytest.mark.timed)])
-def test_the_master_stays_for_five_timeouts(tmp_path, core):
+# The reference master copies a value about twenty times in one step. Above the default limit, that can take longer
+# than the election timeout.
+@pytest.mark.parametrize("core, mib", [("cython", 32), pytest.param("python", 16, marks=pytest.mark.timed)])
+def test_the_master_stays_for_five_timeouts(tmp_path, core, mib):
     limits = {"write_timeout_ms": 30_000}
-    with slowed(tmp_path, 3, 32, 64 * MIB * 1000 // (5 * TIMEOUT_MS), limits, core=core) as (cell, _, _):
-        write_among_others(cell, 32)
+    with slowed(tmp_path, 3, mib, 2 * mib * MIB * 1000 // (5 * TIMEOUT_MS), limits, core=core) as (cell, _, _):
+        write_among_others(cell, mib)
 
 
 @contextmanager
