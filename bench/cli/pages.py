@@ -16,7 +16,6 @@ from ..report.results import OUT
 from ..runs import docs as docs_run
 from .running import INTERRUPTED, check_writable, fail, need_checkout
 
-_PASSED = "passed"  # marks a command's directory, since one that fails may leave a result, too
 _AllowBusy = Annotated[bool, typer.Option("--allow-busy", help="Write figures of a busy machine, with a remark.")]
 _AllowPartial = Annotated[bool, typer.Option("--allow-partial", help="Write tables that lose rows or columns.")]
 
@@ -83,23 +82,25 @@ def docs(
     pictures = root / markdown.PICTURES if (root / markdown.PICTURES).is_dir() else root / "docs"
     if not marked:
         fail(f"{root} has no page with a place for a table", 2)
+    check_writable(out)
+    passed = out / "passed.txt"  # a command that fails may leave a result, too
+    if not resume:
+        passed.unlink(missing_ok=True)
+    done = passed.read_text().splitlines() if passed.exists() else []
     if not allow_busy and (busy := busy_machine.remark(machine.lasting_busy_share())):  # not after all measurements
         fail(f"{busy}, so nothing was measured or changed (--allow-busy goes on, and marks the tables)", 1)
-    check_writable(out)
     places = [out / "-".join(word.lstrip("-") for word in line if "," not in word) for line in lines]
-    for at in () if resume else places:
-        (at / _PASSED).unlink(missing_ok=True)
-    left = [line for line, at in zip(lines, places, strict=True) if not (at / _PASSED).exists()]
 
     def execute(line: list[str]) -> bool:
-        arguments = [*line, "--out", str(at := places[lines.index(line)])]
+        arguments = [*line, "--out", str(places[lines.index(line)])]
         if (code := context.find_root().command.main(arguments, standalone_mode=False)) == INTERRUPTED:
             raise typer.Exit(code)
         if not code:
-            (at / _PASSED).touch()
+            done.append(" ".join(line))
+            passed.write_text("\n".join(done))
         return not code
 
-    failed = docs_run.run(left, execute, Console(stderr=True))
+    failed = docs_run.run([line for line in lines if " ".join(line) not in done], execute, Console(stderr=True))
     lacking = {line.split()[0] for line in failed}  # several commands may share a table
     files = (at / f"{docs_run.kind_of(line)}.json" for at, line in zip(places, lines, strict=True))
     if found := [file for file, line in zip(files, lines, strict=True) if line[0] not in lacking]:
@@ -114,4 +115,4 @@ def docs(
             if not failed:
                 raise
     if failed:
-        fail(f"these failed, and their tables are as before (--resume repeats them): {'; '.join(failed)}", 1)
+        fail(f"these failed, and their tables are as before (add --resume to repeat only them): {'; '.join(failed)}", 1)

@@ -2,7 +2,7 @@
 
 import sys
 from collections.abc import Callable
-from time import sleep
+from time import monotonic, sleep
 from typing import Any
 
 from pysyncobj import SyncObj, SyncObjConf, replicated
@@ -36,7 +36,8 @@ def main(own: str, others: str, journal: str) -> None:
     def measure(batches: bool, **asked: Any) -> dict[str, Any]:
         store.conf.appendEntriesUseBatch = batches  # with it, PySyncObj's default, entries wait for a timer of 0.1 s
         found = load(put, lambda _, failure: failure, **asked)
-        while any(at < store.raftCommitIndex for name, at in store.getStatus().items() if "match_idx_server" in name):
+        last, end = store.raftCommitIndex, monotonic() + TIMEOUTS_S["connectionTimeout"]
+        while monotonic() < end and any(at < last for of, at in store.getStatus().items() if "match_idx_server" in of):
             sleep(0.01)  # a follower that catches up would take a processor from the next system
         return found
 

@@ -151,8 +151,8 @@ def test_docs_resumes_with_what_has_not_passed(tmp_path, monkeypatch):
     (page := tmp_path / "README.md").write_text(old := "<!-- bench: hotpath -->\nold\n<!-- end -->\n")
     out = tmp_path / "out"
     command = ("docs", "--only", "hotpath,stages", "--allow-busy", "--pages", str(tmp_path), "--out", str(out))
-    (out / "stages").mkdir(parents=True)
-    (out / "stages" / "passed").touch()  # of an earlier run
+    out.mkdir()
+    (out / "passed.txt").write_text("stages")  # of an earlier run
     assert "--resume" in bench(*command).stderr
     page.write_text(old)
     done = bench(*command, "--resume")

@@ -67,8 +67,10 @@ def test_busy_or_partial_results_need_their_flag(faults, share, why, flag, page,
 def test_docs_does_not_measure_on_a_busy_machine(page, tmp_path, capsys, monkeypatch):
     monkeypatch.setattr(machine, "lasting_busy_share", lambda: 1.0)
     monkeypatch.delattr(docs, "run")
-    assert run("docs", "--only", "stages,tls", "--pages", tmp_path) == 1
+    (passed := tmp_path / "passed.txt").write_text("recovery")
+    assert run("docs", "--only", "stages,tls", "--pages", tmp_path, "--out", tmp_path) == 1
     assert "was busy" in capsys.readouterr().err and page.read_text() == OLD
+    assert not passed.exists(), "--resume would take the results of the run before"
 
 
 def test_a_page_next_to_the_pictures_is_protected(tmp_path):
@@ -204,6 +206,7 @@ def test_the_readme_names_what_was_measured():
 def test_the_papers_table_has_five_replicas_first_and_plain_latencies():
     run = kept_result("table1")
     for row in run["rows"]:
+        row.pop("withheld", None)
         row |= {"p50_ms": 5, "p99_ms": 1234, "samples": 500 if row["core"] == "compiled" else 499}
     five, three = front.paper_tables(run)
     assert (five.title, three.title) == ("5 replicas", "3 replicas")
